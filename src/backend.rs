@@ -3,7 +3,7 @@
 //! ```text
 //! gather, make, preflight, session, ending      decide, and do no I/O of their own
 //! ───────────────── Backend ─────────────────
-//! live/: etcd's API, the drivers, files         or the simulated world in tests/lives
+//! live/: etcd's API, the drivers, files         or the simulated world in tests/simulation
 //! ```
 //!
 //! Nothing below the boundary knows what comes next, or why it is asked. So the simulation runs every decision that a

@@ -40,7 +40,7 @@
 //! is a [`finding::Finding`].
 //!
 //! A command reaches the world only through the traits in `backend.rs`. All that it decides is above that boundary, so
-//! the simulation in `tests/lives` runs the same code as a real cluster does.
+//! the simulation in `tests/simulation` runs the same code as a real cluster does.
 //!
 //! The public items are those of earlier releases, and no new one is added. Where the engine knows more than a
 //! released type can hold, the released function is a thin front in `compat/`.

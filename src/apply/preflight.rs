@@ -186,9 +186,12 @@ async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Findin
     let Some(denial) = cluster.denies_root().await else { return Ok(()) };
     let left = cluster.look().await.map_or_else(|_| plan.clone(), |now| plan.rest(&now));
     let Some(Step { action, .. }) = left.steps.iter().find(needs_root) else { return Ok(()) };
-    Err(Finding::refusal(code::NOT_PERMITTED, format!("etcd would refuse `{action}` to this user"))
-        .detail(denial)
-        .help("log in as a user with the role `root`"))
+    Err(Finding::refusal(
+        code::NOT_PERMITTED,
+        format!("this user has no right for {}", action.doing()),
+    )
+    .detail(denial)
+    .help("log in as a user with the role `root`"))
 }
 
 /// Earlier releases let any user move leadership.

@@ -259,7 +259,7 @@ impl<'p> Run<'p> {
         evidence: &NamedEvidence,
     ) -> Result<(), Finding> {
         let no_effect =
-            Finding::not_yet(code::NO_EFFECT_YET, format!("{action} has no effect yet"));
+            Finding::not_yet(code::NO_EFFECT_YET, format!("{} has no effect yet", action.doing()));
         let answer = self.turn.answer.take().filter(|_| self.turn.sent.as_ref() == Some(action));
         let is_overdue =
             self.turn.condition == Some(Condition::AwaitsEffect) && self.turn.lasted >= ELECTION;

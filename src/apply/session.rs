@@ -195,7 +195,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             return self.perform(action).await;
         }
         let (limits, clock) = (self.limits.clone(), Arc::clone(&self.etcd));
-        limits.unless_aborted(action, Box::pin(self.perform(action)), &*clock).await?;
+        limits.unless_aborted(action.doing(), Box::pin(self.perform(action)), &*clock).await?;
         // A reboot has only been requested so far.
         if let Op::Reboot { .. } = action.op() {
             return Ok(());
@@ -339,9 +339,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Sends a call of etcd's membership API.
     async fn change_members(&mut self, action: &Action) -> Result<(), Finding> {
-        let call = action
-            .membership_call()
-            .ok_or_else(|| Finding::error("E0426", format!("{action} is not a membership call")))?;
+        let call = action.membership_call().ok_or_else(|| {
+            Finding::error("E0426", format!("{} is not a membership call", action.doing()))
+        })?;
         let (plan, mut seen) = (self.plan, self.progress.seen.clone());
         // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
         if plan.disarms_corruption() {

@@ -11,6 +11,7 @@ mod plan;
 mod recovery;
 mod requests;
 mod sandbox;
+mod short_help;
 mod status;
 
 use std::path::PathBuf;
@@ -60,7 +61,7 @@ lists the members you want; etcdplan makes the changes one safe step at a time.
         <cyan>salvage</>   Rebuild the database from a data directory, replaying its WAL
 <bold,green>Learn</>   <cyan>sandbox</>   Run a local etcd cluster to practise on
         <cyan>explain</>   Explain an error or warning code, such as E0310
-<cyan>etcdplan COMMAND --help</> has options and examples. Also: completions, schema
+<cyan>etcdplan COMMAND --help</> has the options. Also: completions, man, schema
 "
 );
 
@@ -76,12 +77,19 @@ const STYLES: Styles = Styles::styled()
 #[command(name = "etcdplan", version, override_help = OVERVIEW, styles = STYLES)]
 #[command(max_term_width = 100, disable_help_subcommand = true)]
 #[command(propagate_version = true, disable_version_flag = true)]
+#[command(mut_subcommands = short_help::shorten)]
 pub(super) struct Cli {
     /// Print only results and errors
-    #[arg(short, long, global = true)]
+    #[arg(short, long, global = true, hide_short_help = true)]
     pub(super) quiet: bool,
     /// When to use colours
-    #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "WHEN",
+        default_value = "auto",
+        hide_short_help = true
+    )]
     pub(super) color: ColorChoice,
     // Every command accepts the next two. Those that explain or ask define them again, and show them.
     /// Explain each step in detail
@@ -132,7 +140,7 @@ pub(super) enum Command {
         #[arg(value_name = "CODE")]
         codes: Vec<String>,
         /// Output format
-        #[arg(long, hide = true, default_value = "text")]
+        #[arg(long, default_value = "text")]
         format: TextOrJson,
     },
     /// Print a JSON Schema, for editors and other programs
@@ -194,8 +202,11 @@ pub(super) struct Show {
 #[derive(Debug, Args)]
 pub(super) struct Validate {
     /// Topology files, directories that contain them, or `-` for standard input
-    #[arg(required = true, value_name = "FILE")]
+    #[arg(required_unless_present = "file", value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
+    /// The same, as the other commands take them
+    #[arg(short, long, num_args = 1..)]
+    pub(super) file: Vec<PathBuf>,
     /// Include subdirectories, and refuse two files for one cluster
     #[arg(long)]
     pub(super) recursive: bool,
@@ -246,6 +257,17 @@ mod tests {
         }
         assert!(overview.lines().all(|line| line.len() <= 80), "{overview}");
         assert!(overview.lines().count() < 24, "{overview}");
+    }
+
+    #[test]
+    fn the_short_help_fits_a_terminal_of_80_by_24() {
+        let mut all = Cli::command().term_width(80);
+        all.build();
+        for command in all.get_subcommands_mut() {
+            let help = command.render_help().to_string();
+            assert!(help.lines().count() < 24, "{help}");
+            assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+        }
     }
 
     #[test]

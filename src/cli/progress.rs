@@ -179,13 +179,8 @@ impl Operator for ProgressView {
             return Ok(false);
         }
         self.catch_up(moves_leader(before));
-        let next = if matches!(before.op(), Op::Reboot { .. }) {
-            format!("reboot {}", before.member)
-        } else {
-            before.to_string()
-        };
-        let question =
-            format!("    Next: `{next}`. Press Enter to continue, anything else to stop");
+        let next = before.doing();
+        let question = format!("    Next: {next}. Press Enter to continue, anything else to stop");
         if self.ask(question).await.is_none_or(|answer| !answer.is_empty()) {
             return Err(Finding::error("E0430", "interrupted"));
         }

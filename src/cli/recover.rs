@@ -43,11 +43,16 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     if !plan.applyable && args.output.format != Format::Text {
         console.report(&plan.findings);
     }
-    let Some(out) = &args.out else { return Ok(Exit::after(&plan.findings)) };
-    file::save(&plan, out)?;
+    let next = if let Some(out) = &args.out {
+        file::save(&plan, out)?;
+        let left_out = ["file", "allow_outage", "format"];
+        format!("To perform it: `{}`", command_line(&["apply", &out.to_string_lossy()], &left_out))
+    } else {
+        let again = command_line(&["recover"], &[]);
+        format!("This plan is not saved. To save it for `apply`: `{again} -o recovery.json`")
+    };
     if plan.applyable && args.output.format == Format::Text {
-        let apply = command_line(&["apply", &out.to_string_lossy()], &["file", "allow_outage"]);
-        console.note(format!("To perform it: `{apply}`"));
+        console.note(next);
     }
     Ok(Exit::after(&plan.findings))
 }

@@ -106,12 +106,9 @@ fn journal(path: &Path, args: &Show, console: Console) -> Result<Exit, Vec<Findi
 
 fn entries(lines: &[ShownLine]) -> String {
     let plan = lines.iter().find_map(|line| Document::from_json(line.plan.as_deref()?).ok());
-    let entry = |line: &ShownLine| {
-        let action = match (&line.kind, &plan) {
-            (LineKind::Act(action), Some(plan)) => action_line(plan, action),
-            _ => None,
-        };
-        format!("{}  {}", line.at, action.as_ref().unwrap_or(&line.text))
+    let entry = |line: &ShownLine| match &line.kind {
+        LineKind::Act(action) => format!("{}  {}", line.at, action_line(plan.as_ref(), action)),
+        _ => format!("{}  {}", line.at, line.text),
     };
     let entries: Vec<_> = lines.iter().map(entry).collect();
     entries.join("\n").lines().map(|line| Text::from(line).as_str().to_owned() + "\n").collect()

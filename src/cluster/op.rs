@@ -169,3 +169,31 @@ impl Op<'_> {
         matches!(self, Self::Restore { .. } | Self::ForceNewCluster { .. })
     }
 }
+
+impl Action {
+    /// The action as a phrase for messages: `removing m2`. Its `Display` has the stored name, which is not for people.
+    pub fn doing(&self) -> String {
+        let verb = match self.op() {
+            Op::AddLearner { .. } => "adding",
+            Op::Promote => "promoting",
+            Op::MoveLeader { .. } => "moving leadership away from",
+            Op::UpdatePeerUrls { .. } => "setting the peer URLs of",
+            Op::Remove => "removing",
+            Op::Start { .. } => "starting",
+            Op::Stop { .. } => "stopping",
+            Op::Restart { .. } => "restarting",
+            Op::Reboot { .. } => "rebooting the host of",
+            Op::MoveData { .. } => "copying the data of",
+            Op::Wipe { .. } => "deleting the data of",
+            Op::PutAside { .. } => "renaming the data directory of",
+            Op::Restore { .. } | Op::ForceNewCluster { .. } => "restoring",
+            Op::Backup { .. } => "saving a backup from",
+            Op::Defragment { .. } => "defragmenting",
+            Op::Compact { .. } => return "compacting the history".to_owned(),
+            Op::Disarm { alarm } => return format!("disarming the {alarm} alarm"),
+            Op::EnableDowngrade { .. } => return "beginning the downgrade".to_owned(),
+            Op::CancelDowngrade => return "cancelling the downgrade".to_owned(),
+        };
+        format!("{verb} {}", self.member)
+    }
+}

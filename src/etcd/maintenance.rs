@@ -134,14 +134,15 @@ pub(super) fn failure(action: &Action, error: &Error) -> Finding {
         && (matches!(action.op(), Op::Compact { .. })
             || matches!(action.op(), Op::Defragment { .. }))
     {
-        return Finding::error("E0427", format!("{action} is not done yet: {message}"))
+        return Finding::error("E0427", format!("{} is not done yet: {message}", action.doing()))
             .detail("etcd continues the operation in the background; `--step-timeout` sets how long etcdplan waits");
     }
     let is_cut_off = matches!(code, Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled);
     if is_cut_off || message.contains("transport error") {
         return Finding::not_yet("E0427", format!("etcd has not done this yet: {message}"));
     }
-    let refusal = Finding::refusal("E0425", format!("etcd refuses {action}: {message}"));
+    let refusal =
+        Finding::refusal("E0425", format!("etcd does not allow {}: {message}", action.doing()));
     if is_auth_error(&message) {
         refusal.help("log in as a user with the role `root`")
     } else if matches!(action.op(), Op::Defragment { .. })

@@ -12,7 +12,7 @@ use crate::plan::purpose::Purpose;
 use crate::report::aligned::aligned;
 use crate::report::plan::CLUSTER;
 use crate::report::text::paint;
-use crate::report::{Column, Depth, PlanView, Reader, Row, Section, Sign, bare, settings};
+use crate::report::{Column, Depth, PlanView, Reader, Row, Section, Sign, bare, settings, title};
 
 /// One `apply`, as its journal has it.
 #[derive(Debug, Serialize)]
@@ -94,14 +94,17 @@ impl PastRun {
     }
 }
 
-/// The line for an action in a journal. `None`: its kind and its member say enough.
-pub(crate) fn action_line(plan: &Document, action: &Action) -> Option<String> {
-    if let Op::MoveLeader { to } = action.op() {
-        return Some(format!("move leadership from {} to {to}", action.member));
+/// The line for an action in a journal, which may lack its plan.
+pub(crate) fn action_line(plan: Option<&Document>, action: &Action) -> String {
+    let of_step = |plan: &Document| {
+        let step = plan.steps.iter().find(|step| step.action.as_saved() == *action)?;
+        let verb = verb(step).filter(|_| step.op().restarts());
+        Some(verb.map_or_else(|| bare(&title(plan, step)), |verb| clause(plan, verb, &[step])))
+    };
+    match action.op() {
+        Op::MoveLeader { to } => format!("move leadership from {} to {to}", action.member),
+        _ => plan.and_then(of_step).unwrap_or_else(|| action.doing()),
     }
-    let step =
-        plan.steps.iter().find(|step| step.action.as_saved() == *action && step.op().restarts())?;
-    Some(clause(plan, verb(step)?, &[step]))
 }
 
 /// `add m4; remove m1`

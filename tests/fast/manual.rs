@@ -3,6 +3,7 @@
 //! A `sh` block followed by a `text` block runs verbatim; `BLESS=1` updates the output. All other commands
 //! need a cluster: only their usage is checked here, and `live/manual.rs` runs them.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -14,7 +15,7 @@ use tempfile::TempDir;
 fn pages() -> Vec<(PathBuf, String)> {
     let manual = fs::read_dir("docs").unwrap().map(|entry| entry.unwrap().path());
     let manual = manual.filter(|page| page.extension().is_some_and(|kind| kind == "md"));
-    let others = ["README.md", "CONTRIBUTING.md", "SECURITY.md", "tests/README.md"];
+    let others = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "tests/README.md"];
     let pages = others.map(PathBuf::from).into_iter().chain(manual);
     pages.map(|page| (page.clone(), fs::read_to_string(page).unwrap())).collect()
 }
@@ -85,6 +86,31 @@ fn commands_are_right_usage() {
             assert!(!told.contains("[E0001]"), "{}: {command}\n{told}", page.display());
         }
     }
+}
+
+#[test]
+fn the_long_help_has_every_flag_of_a_command_in_the_manual() {
+    let (desk, mut helps) = (TempDir::new().unwrap(), BTreeMap::new());
+    for (page, text) in pages() {
+        for line in text
+            .split(['\n', '`', '|', '#', '&'])
+            .filter_map(|it| it.trim().strip_prefix("etcdplan "))
+        {
+            let words: Vec<_> = line.split([' ', '=']).collect();
+            let length =
+                if words[0] == "sandbox" || words.get(1) == Some(&"verify") { 2 } else { 1 };
+            let command = words[..length.min(words.len())].join(" ");
+            for flag in
+                words.iter().filter(|word| word.starts_with("--") && !command.starts_with('-'))
+            {
+                let help = helps.entry(command.clone());
+                let help = help
+                    .or_insert_with(|| run(&format!("etcdplan {command} --help"), desk.path(), ""));
+                assert!(help.contains(flag), "{}: {command} {flag}", page.display());
+            }
+        }
+    }
+    assert!(helps.len() > 5);
 }
 
 #[test]

@@ -52,7 +52,7 @@ impl RunLimits {
     /// partial file. etcd, and a script on another host, may finish their work.
     pub(super) async fn unless_aborted(
         mut self,
-        action: impl Display,
+        awaited: impl Display,
         work: impl Future<Output = Result<(), Finding>>,
         clock: &impl Clock,
     ) -> Result<(), Finding> {
@@ -66,7 +66,7 @@ impl RunLimits {
             Ok(_) = self.interrupts.wait_for(|interrupts| *interrupts > 1) => "was interrupted",
             answer = work => return answer,
         };
-        Err(Finding::not_yet("E0427", format!("the wait for `{action}` {how}"))
+        Err(Finding::not_yet("E0427", format!("{awaited}: the wait {how}"))
             .detail("it may still be running"))
     }
 }

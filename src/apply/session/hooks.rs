@@ -135,14 +135,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if hook == Hook::Install {
             self.record_intent().await?;
         }
-        let what = format!("{hook} {member}");
         let line = Text::from(format!("running the hook `{hook}` for {member}"));
         self.backend.write_journal(JournalLine::Remark(line.as_str()))?;
         self.operator.show(Event::Output(&line));
         self.history.has_acted = true;
         let say = &mut |line: Text| self.operator.show(Event::Output(&line));
         let running = self.backend.hosts().run_hook(self.plan, call, self.limits.step_timeout, say);
-        let ended = self.limits.clone().unless_aborted(&what, running, &*self.etcd).await;
+        let ended = self.limits.clone().unless_aborted(line.as_str(), running, &*self.etcd).await;
         ended.map_err(|failed| Finding { severity: Severity::Error, ..failed })
     }
 }

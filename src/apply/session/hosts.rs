@@ -23,7 +23,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Does the work of a step on a machine, or has a person do it.
     pub(super) async fn work_on_host(&mut self, action: &Action) -> Result<(), Finding> {
         let mut job = Job::for_action(self.plan, action, &self.progress.seen).ok_or_else(|| {
-            Finding::error("E0426", format!("{action} is not a host task of this plan"))
+            Finding::error("E0426", format!("{} is not a host task of this plan", action.doing()))
         })?;
         if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
             && let Some(why) = self.reason_to_keep_data(live.id)
@@ -60,7 +60,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.operator.show(Event::Output(&line.into()));
             return Ok(());
         }
-        Err(Finding::error("E0426", format!("{action} has to be done by hand"))
+        Err(Finding::error("E0426", format!("{} has to be done by hand", action.doing()))
             .detail("the cluster cannot show whether this step is done")
             .help(format!("run the script above on `{}`", script.host))
             .help("to confirm it and continue: run the same command again, on a terminal"))

@@ -107,7 +107,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     pub(super) async fn reboot(&mut self, action: &Action) -> Result<(), Finding> {
         let job = Job::for_action(self.plan, action, &self.progress.seen);
         let Some((job, member)) = job.zip(self.progress.member(action).cloned()) else {
-            return Err(Finding::error("E0426", format!("{action} is not a step of this plan")));
+            return Err(Finding::error(
+                "E0426",
+                format!("{} is not a step of this plan", action.doing()),
+            ));
         };
         if !self.chores.reboots.record.has_begun(member.id) {
             self.record_request(&member).await?;

@@ -60,7 +60,7 @@ pub(in crate::cli) struct Apply {
     #[arg(long, value_name = "STEP", value_parser = step_number)]
     pub until: Option<usize>,
     /// Ask for confirmation before each step. Requires a terminal
-    #[arg(long, hide = true)]
+    #[arg(long)]
     pub pause: bool,
     /// Time limit for each step. Overrides the limit in the topology file
     #[arg(long, value_name = "10m")]

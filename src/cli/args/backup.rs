@@ -31,10 +31,10 @@ pub(in crate::cli) struct Backup {
     #[arg(long, value_name = "NAME")]
     pub trust: Option<String>,
     /// The etcdutl binary that checks whether the backup is readable
-    #[arg(long, global = true, hide = true, value_name = "PROGRAM")]
+    #[arg(long, global = true, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
     /// Output format
-    #[arg(long, global = true, hide = true, value_name = "FORMAT", default_value = "text")]
+    #[arg(long, global = true, value_name = "FORMAT", default_value = "text")]
     pub format: TextOrJson,
     #[command(flatten)]
     pub cluster: Cluster,

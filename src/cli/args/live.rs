@@ -44,10 +44,10 @@ pub(in crate::cli) struct Adopt {
     #[arg(short, long, value_name = "FILE")]
     pub out: Option<PathBuf>,
     /// Overwrite the output file if it exists
-    #[arg(long, hide = true, requires = "out")]
+    #[arg(long, requires = "out")]
     pub force: bool,
     /// Read the cluster from a recording made by `observe`, instead of contacting it
-    #[arg(long, hide = true, value_name = "FILE", conflicts_with = "from_host")]
+    #[arg(long, value_name = "FILE", conflicts_with = "from_host")]
     pub live: Option<PathBuf>,
     #[command(flatten)]
     pub login: Login,

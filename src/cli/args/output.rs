@@ -13,7 +13,7 @@ pub(in crate::cli) struct Output {
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: Format,
     /// Also write the plan to a file, in the given format
-    #[arg(long, hide = true, value_name = "FORMAT=PATH", value_parser = output_file)]
+    #[arg(long, value_name = "FORMAT=PATH", value_parser = output_file)]
     pub write: Vec<OutputFile>,
 }
 
@@ -33,7 +33,6 @@ pub(in crate::cli) enum Format {
     Dot,
     Github,
     Gitlab,
-    #[value(hide = true)]
     Mermaid,
 }
 

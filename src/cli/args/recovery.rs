@@ -37,10 +37,10 @@ pub(in crate::cli) struct Recover {
     #[arg(long, requires = "backup")]
     pub foreign_backup: bool,
     /// The etcdutl binary that checks whether the backup is readable
-    #[arg(long, hide = true, value_name = "PROGRAM")]
+    #[arg(long, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
     /// Restart the surviving member as a one-member cluster, instead of restoring a new cluster
-    #[arg(long, hide = true, conflicts_with = "backup")]
+    #[arg(long, conflicts_with = "backup")]
     pub in_place: bool,
     /// Save the recovery plan to this file, for `apply`
     #[arg(short, long, value_name = "PLAN")]
@@ -88,13 +88,13 @@ pub(in crate::cli) struct Salvage {
     #[arg(short, long, value_name = "FILE", required_unless_present = "in_place")]
     pub out: Option<PathBuf>,
     /// Instead of writing a file, change the data directory so that its member is the only member
-    #[arg(long, hide = true, conflicts_with = "out")]
+    #[arg(long, hide_short_help = true, conflicts_with = "out")]
     in_place: bool,
     /// Link to the database if it is already complete. Scripts use the variable, because older releases ignore it
     #[arg(long, hide = true, env = "ETCDPLAN_SALVAGE_MAY_LINK")]
     pub may_link: bool,
     /// The database's size limit during the replay [default: none]
-    #[arg(long, hide = true, value_name = "BYTES")]
+    #[arg(long, hide_short_help = true, value_name = "BYTES")]
     pub quota_backend_bytes: Option<u64>,
     /// The etcd binary that replays the WAL. Use the version that wrote the data
     #[arg(long, value_name = "PROGRAM", default_value = "etcd")]

@@ -22,7 +22,7 @@ pub(in crate::cli) enum Sandbox {
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
         /// Name of the cluster
-        #[arg(long, hide = true, default_value = "sandbox")]
+        #[arg(long, default_value = "sandbox")]
         name: String,
     },
     /// Stop all members, including any added later, and delete their data
@@ -31,11 +31,10 @@ pub(in crate::cli) enum Sandbox {
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
         /// Stop the members, but keep the directory
-        #[arg(long, hide = true)]
+        #[arg(long)]
         keep_data: bool,
     },
     /// Show the members' processes
-    #[command(hide = true)]
     Status {
         /// Directory of the sandbox
         #[arg(long, default_value = "sandbox")]

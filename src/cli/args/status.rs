@@ -18,7 +18,7 @@ pub(in crate::cli) struct Status {
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: StatusFormat,
     /// Repeat at this interval, until Ctrl-C
-    #[arg(long, hide = true, value_name = "INTERVAL", value_parser = interval)]
+    #[arg(long, value_name = "INTERVAL", value_parser = interval)]
     #[arg(num_args = 0..=1, default_missing_value = "2s", conflicts_with = "hosts")]
     pub watch: Option<TimeSpan>,
     /// Compare hashes of the members' data. Each member pauses in turn to compute its hash

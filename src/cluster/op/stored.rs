@@ -75,19 +75,6 @@ impl Action {
             *self = Op::Reboot { at: EncodedLocation(&at), version }.on(&self.member);
         }
     }
-
-    /// The action as a phrase for messages: `removing m2`.
-    pub fn doing(&self) -> String {
-        let verb = match (&self.kind).into() {
-            "promote" => "promoting",
-            "remove" => "removing",
-            "restart" => "restarting",
-            "stop" => "stopping",
-            "defragment" => "defragmenting",
-            other => other,
-        };
-        format!("{verb} {}", self.member)
-    }
 }
 
 impl fmt::Display for Action {

@@ -198,7 +198,7 @@ pub(super) const fn because(cause: Cause) -> &'static str {
         Cause::Rights => "because permission is denied",
         Cause::FullDisk => "because a disk is full",
         Cause::UnwritableDisk => "because a disk is read-only or broken",
-        Cause::Mount => "because the disk of the data is not mounted",
+        Cause::Mount => "because the right disk is not mounted",
         Cause::MissingData => "because the data is missing",
         Cause::DamagedData => "because the data is damaged",
         Cause::Certificates => "because of a certificate",

@@ -20,10 +20,13 @@ pub(crate) fn check_margin(
     // If the operator approved an outage, there is no quorum to protect.
     let is_less = step.lowest.has_quorum() && lowest.can_lose() < step.lowest.can_lose();
     if action.op().takes_down() && is_less {
-        return Err(Finding::not_yet("E0424", format!("{action} is less safe than planned"))
-            .detail(format!("now: {lowest}"))
-            .detail(format!("planned: {}", step.lowest))
-            .help("bring every member back, or plan again"));
+        return Err(Finding::not_yet(
+            "E0424",
+            format!("{} is less safe than planned", action.doing()),
+        )
+        .detail(format!("now: {lowest}"))
+        .detail(format!("planned: {}", step.lowest))
+        .help("bring every member back, or plan again"));
     }
     Ok(())
 }
@@ -39,7 +42,7 @@ pub(crate) fn check_survived(
         return Ok(());
     }
     let went = if is_dated { "went" } else { "may have gone" };
-    Err(Finding::error("E0437", format!("{now} {went} down during `{action}`"))
+    Err(Finding::error("E0437", format!("{now} {went} down while `apply` was {}", action.doing()))
         .detail("the member is running again, and etcdplan does not repeat the request; the member's log shows the cause, such as a full disk or a memory limit"))
 }
 
