@@ -16,15 +16,13 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
-#[path = "../tests/live/writers.rs"]
-mod writers;
-
 use std::env;
 use std::process::Command;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use support::Program;
+use support::writers;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, sleep_until};
 use writers::{Writers, connect};

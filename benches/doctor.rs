@@ -12,15 +12,13 @@
 )]
 
 mod figures;
-#[path = "../tests/live/writers.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod writers;
 
 use std::env;
 use std::process::{Command, Stdio};
 
 use etcd_client::{Txn, TxnOp};
 use figures::{spread, with_peak_memory};
+use support::writers;
 use support::{Program, Servers};
 use tokio::time::Instant;
 use writers::{Writers, connect};

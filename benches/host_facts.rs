@@ -14,15 +14,12 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
-#[path = "../tests/machines/bed.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod bed;
-
 use std::env;
 use std::process::Command;
 use std::time::Duration;
 
 use bed::Bed;
+use support::bed;
 use tokio::time::Instant;
 
 /// Grows the cluster to five members.

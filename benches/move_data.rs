@@ -15,22 +15,14 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
-#[path = "../tests/machines/bed.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod bed;
-#[path = "../tests/machines/cluster.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod cluster;
 mod on_hosts;
-#[path = "../tests/machines/writers.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod writers;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{env, thread};
 
 use futures_util::future::join_all;
+use support::bed::{self, cluster, writers};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use bed::Bed;

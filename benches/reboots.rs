@@ -16,19 +16,10 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
-#[path = "../tests/machines/bed.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod bed;
-#[path = "../tests/machines/cluster.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod cluster;
 #[expect(dead_code, reason = "other benchmarks ask for more")]
 mod figures;
 #[expect(dead_code, reason = "other benchmarks ask for more")]
 mod on_hosts;
-#[path = "../tests/machines/writers.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod writers;
 
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -36,6 +27,7 @@ use std::{env, thread};
 
 use etcd_client::Client;
 use support::Program;
+use support::bed::{self, cluster, writers};
 use tokio::time::{Instant, sleep, timeout};
 
 use bed::Bed;

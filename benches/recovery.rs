@@ -17,21 +17,13 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
-#[path = "../tests/machines/bed.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod bed;
-#[path = "../tests/machines/cluster.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod cluster;
 mod on_hosts;
-#[path = "../tests/machines/writers.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod writers;
 
 use std::time::Duration;
 use std::{env, thread};
 
 use etcdplan::machines::data::inspect;
+use support::bed::{self, cluster, writers};
 use tokio::time::{Instant, sleep, timeout};
 
 use bed::Bed;

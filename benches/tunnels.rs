@@ -16,17 +16,12 @@
     reason = "a benchmark may panic, prints its figures, and shares modules with the tests"
 )]
 
-#[path = "../tests/machines/bed.rs"]
-mod bed;
-#[path = "../tests/machines/cluster.rs"]
-mod cluster;
 mod figures;
 mod on_hosts;
-#[path = "../tests/machines/writers.rs"]
-mod writers;
 
 use std::env;
 
+use support::bed::{self, cluster, writers};
 use tokio::time::Instant;
 
 use bed::Bed;

@@ -15,14 +15,12 @@
 
 #[expect(dead_code, reason = "other benchmarks ask for more")]
 mod figures;
-#[path = "../tests/live/writers.rs"]
-#[expect(dead_code, reason = "tests ask for more")]
-mod writers;
 
 use std::env;
 use std::process::Command;
 
 use figures::spread;
+use support::writers;
 use support::{Program, Servers};
 use tokio::time::Instant;
 use writers::{Writers, connect};

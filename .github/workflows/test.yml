@@ -45,5 +45,5 @@ jobs:
           persist-credentials: false
       - name: Check that etcdplan compiles
         run: |
-          PROTOC=$(tests/toolchain)
+          PROTOC=$(tools/toolchain)
           PROTOC=$PROTOC cargo check --locked --target aarch64-apple-darwin

@@ -48,7 +48,7 @@ fn each_fault_is_named() {
     crate::compare("doctor.txt", include_str!("doctor.txt"), &told);
 }
 
-/// `tests/pages` opens this page in a browser, and `examples/picture` draws it for the manual.
+/// `tests/pages` opens this page in a browser, and `tools/draw-pictures` draws it for the manual.
 #[test]
 fn the_page_shows_speed_and_space() {
     let (mut measured, slow) = (recorded("huge-prefix-3.5"), recorded("slow-leader-disk-3.5"));

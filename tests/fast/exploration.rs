@@ -657,7 +657,7 @@ fn a_cluster_is_restarted() {
 }
 
 /// This covers the order and the quorum. The record that prevents a second reboot is the session's, and
-/// `tests/lives/reboots.rs` interrupts that at every effect.
+/// `tests/simulation/reboots.rs` interrupts that at every effect.
 #[test]
 fn hosts_are_rebooted() {
     check_hazards(&inputs("voters=(m1* m2 m3)", "m1 m2 m3 --reboot m1 m2").document(), &[]);

@@ -1,4 +1,4 @@
-//! What a plan with `--reboot` says. `tests/lives` runs such plans.
+//! What a plan with `--reboot` says. `tests/simulation` runs such plans.
 
 use etcdplan::internal::{Document, report_of_plan};
 use etcdplan::plan::Plan;

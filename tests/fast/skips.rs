@@ -21,7 +21,7 @@ fn only_a_test_that_ran_nowhere_is_a_failure() {
         ("skipped\ta, which needs b\n", "skipped: a, which needs b\n", false),
     ] {
         fs::write(&file, reports).unwrap();
-        let output = Command::new("tests/skips").arg(file.path()).output().unwrap();
+        let output = Command::new("tests/support/print-skips").arg(file.path()).output().unwrap();
         assert_eq!(String::from_utf8(output.stdout).unwrap(), summary);
         assert_eq!(output.status.success(), passes, "{reports}");
     }

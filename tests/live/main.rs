@@ -47,7 +47,6 @@ mod soak;
 mod status;
 mod upgrades;
 mod upkeep;
-mod writers;
 
 use std::time::Duration;
 
@@ -56,7 +55,7 @@ use etcdplan::member::Name;
 use etcdplan::model::ClusterModel;
 use etcdplan::observation::{LiveMember, Observation};
 use etcdplan::url::Urls;
-use support::{PASSWORD, Servers};
+use support::{PASSWORD, Servers, writers};
 use tokio::time::{Instant, sleep};
 
 /// How long to wait for the servers to reach an expected state.

@@ -18,7 +18,7 @@ const TEXT: &str = r#"{{ 1 + 1 }} $(id) "a\b" %n"#;
 /// The hosts' network has no mirror, so this comes before the bed.
 pub(crate) fn install() {
     if Command::new("ansible-playbook").arg("--version").output().is_err() {
-        succeed(Command::new("tests/install").args(["a trial runs Ansible", "ansible-core"]));
+        succeed(Command::new("tools/install").args(["a trial runs Ansible", "ansible-core"]));
     }
 }
 

@@ -15,10 +15,8 @@
 
 mod ansible;
 mod apiserver;
-mod bed;
 mod certificates;
 mod claims;
-mod cluster;
 mod container_refusals;
 mod containers;
 mod copies;
@@ -51,7 +49,6 @@ mod supervisors;
 mod tunnels;
 mod unusual_hosts;
 mod upgrades;
-mod writers;
 
 use std::env;
 use std::fs::{self, File};
@@ -59,6 +56,7 @@ use std::path::Path;
 use std::process::Command;
 
 use libtest_mimic::{Arguments, Failed, Trial};
+use support::bed::{self, cluster, writers};
 use support::report_skipped;
 use tokio::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Real etcd servers on loopback addresses, for tests.
+//! What tests and benchmarks share: real etcd servers on loopback addresses, machines with systemd, and clients that write.
 //!
 //! ```no_run
 //! for program in support::Program::all() {
@@ -9,6 +9,7 @@
 //! ```
 
 pub mod advice;
+pub mod bed;
 mod certificates;
 mod openssl;
 mod program;
@@ -16,6 +17,7 @@ mod relay;
 mod servers;
 mod skips;
 mod slow_link;
+pub mod writers;
 
 pub use certificates::Tls;
 pub use openssl::{Order, Pki};

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const CONFIGURATION: &str = "[ca]\ndefault_ca=c\n[c]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes
+const CONFIGURATION: &str =
+    "[ca]\ndefault_ca=c\n[c]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes
 unique_subject=no\ndefault_md=sha256\npolicy=p\n[p]\ncommonName=supplied\n";
 
 /// A folder of keys, `NAME.key`, and certificates, `NAME.crt`.
@@ -55,7 +56,9 @@ impl Pki {
 
     /// Makes a key on a curve, such as `P-256`.
     pub fn key(&self, name: &str, curve: &str) {
-        self.run(&format!("openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:{curve} -out {name}.key"));
+        self.run(&format!(
+            "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:{curve} -out {name}.key"
+        ));
     }
 
     /// Writes `NAME.crt`, and a key on P-256 if there is none.
@@ -82,7 +85,8 @@ impl Pki {
 
     /// Runs shell commands in the folder, and returns what they print.
     pub fn run(&self, script: &str) -> String {
-        let output = Command::new("sh").args(["-ec", script]).current_dir(&self.0).output().unwrap();
+        let output =
+            Command::new("sh").args(["-ec", script]).current_dir(&self.0).output().unwrap();
         assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     }

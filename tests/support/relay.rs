@@ -102,7 +102,8 @@ impl Request {
     /// Whether a request of this kind begins in these bytes. HTTP/2 sends the path of a gRPC call in a fixed Huffman code.
     fn is_in(self, bytes: &[u8]) -> bool {
         // `/etcdserverpb.Maintenance/`, but for its last bits.
-        const MAINTENANCE: &[u8] = b"\x60\xa9\x24\x88\x2d\x9d\xcb\x65\x71\xaf\xa0\x66\xa9\x25\xa8\x75\x10\xac";
+        const MAINTENANCE: &[u8] =
+            b"\x60\xa9\x24\x88\x2d\x9d\xcb\x65\x71\xaf\xa0\x66\xa9\x25\xa8\x75\x10\xac";
         let path = match self {
             Self::Any => return true,
             Self::Metrics => b"GET /metrics".to_vec(),

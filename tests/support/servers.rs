@@ -45,14 +45,26 @@ impl Servers {
     }
 
     /// Like [`Servers::start`], with the data below `parent`.
-    pub fn start_in(parent: &Path, program: &Program, count: usize, tls: Option<Tls>, flags: &[&str]) -> Self {
+    pub fn start_in(
+        parent: &Path,
+        program: &Program,
+        count: usize,
+        tls: Option<Tls>,
+        flags: &[&str],
+    ) -> Self {
         let mut servers = Self::unstarted(parent, program, count, tls, flags);
         (1..=count).for_each(|i| servers.run(i, "new"));
         (1..=count).for_each(|i| servers.wait_until_ready(i));
         servers
     }
 
-    pub(crate) fn unstarted(parent: &Path, program: &Program, count: usize, tls: Option<Tls>, flags: &[&str]) -> Self {
+    pub(crate) fn unstarted(
+        parent: &Path,
+        program: &Program,
+        count: usize,
+        tls: Option<Tls>,
+        flags: &[&str],
+    ) -> Self {
         let (network, claim) = free_network();
         let folder = tempfile::tempdir_in(parent).unwrap();
         if let Some(tls) = tls {

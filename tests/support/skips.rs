@@ -1,4 +1,4 @@
-//! Reports of tests that do not run. `tests/skips` sums them up at the end of `tests/run`.
+//! Reports of tests that do not run. `tests/support/print-skips` sums them up at the end of `tests/run`.
 
 use std::env;
 use std::fs::File;
@@ -7,7 +7,7 @@ use std::panic::Location;
 
 use crate::Program;
 
-/// Names the file that collects the reports. `tests/skips` describes its lines.
+/// Names the file that collects the reports. `tests/support/print-skips` describes its lines.
 const REPORTS: &str = "ETCDPLAN_TEST_SKIPS";
 
 /// Reports a test that this machine cannot run. That fails `tests/run --everything`.

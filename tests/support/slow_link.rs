@@ -12,14 +12,25 @@ use crate::{Program, Servers};
 
 impl Servers {
     /// Starts three members whose peers reach them through relays. These delay everything between the two `ends`.
-    pub fn with_slow_link(parent: &Path, program: &Program, flags: &[&str], ends: [usize; 2], delay: Duration) -> Self {
+    pub fn with_slow_link(
+        parent: &Path,
+        program: &Program,
+        flags: &[&str],
+        ends: [usize; 2],
+        delay: Duration,
+    ) -> Self {
         let mut servers = Self::unstarted(parent, program, 3, None, flags);
         servers.peer_port = 12380;
         // For each member, the process whose connections to it are slow.
         let far_peers = [(); 3].map(|()| Arc::new(AtomicU32::new(0)));
         for (member, far_peer) in (1..).zip(&far_peers) {
             let address = servers.address(member);
-            relay(&format!("{address}:12380"), format!("{address}:2380"), Arc::clone(far_peer), delay);
+            relay(
+                &format!("{address}:12380"),
+                format!("{address}:2380"),
+                Arc::clone(far_peer),
+                delay,
+            );
         }
         for member in 1..=3 {
             servers.run(member, "new");
@@ -32,8 +43,14 @@ impl Servers {
     }
 
     /// Starts three members with peer TLS, each a `round_trip` away from the others.
-    pub fn in_regions(parent: &Path, program: &Program, flags: &[&str], round_trip: Duration) -> Self {
-        let mut servers = Self::unstarted(parent, program, 3, None, &[flags, &["--peer-auto-tls"]].concat());
+    pub fn in_regions(
+        parent: &Path,
+        program: &Program,
+        flags: &[&str],
+        round_trip: Duration,
+    ) -> Self {
+        let mut servers =
+            Self::unstarted(parent, program, 3, None, &[flags, &["--peer-auto-tls"]].concat());
         (servers.peer_scheme, servers.peer_port) = ("https", 12380);
         for member in 1..=3 {
             distant_relay(servers.address(member), 2380, round_trip);
@@ -81,12 +98,19 @@ fn relay(address: &str, server: String, slow_process: Arc<AtomicU32>, delay: Dur
 
 /// All connections come from 127.0.0.1, so only the owner of the socket tells who has dialled.
 fn is_from(client: &TcpStream, pid: u32) -> bool {
-    let Ok(port) = client.peer_addr().map(|peer| format!(":{:04X}", peer.port())) else { return false };
+    let Ok(port) = client.peer_addr().map(|peer| format!(":{:04X}", peer.port())) else {
+        return false;
+    };
     let table = fs::read_to_string("/proc/net/tcp").unwrap();
     let rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let sockets: Vec<_> = rows.filter(|row| row[1].ends_with(&port)).map(|row| format!("socket:[{}]", row[9])).collect();
+    let sockets: Vec<_> = rows
+        .filter(|row| row[1].ends_with(&port))
+        .map(|row| format!("socket:[{}]", row[9]))
+        .collect();
     let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    files.filter_map(|file| fs::read_link(file.path()).ok()).any(|file| sockets.iter().any(|socket| file.as_os_str() == &**socket))
+    files
+        .filter_map(|file| fs::read_link(file.path()).ok())
+        .any(|file| sockets.iter().any(|socket| file.as_os_str() == &**socket))
 }
 
 /// Each piece arrives `delay` after it was sent, however many are on their way.

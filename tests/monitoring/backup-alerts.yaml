@@ -1,5 +1,5 @@
 # Cases for the example alerts on backups. tests/lint runs them with `promtool test rules`.
-rule_files: [../examples/monitoring/backup-alerts.yaml]
+rule_files: [../../examples/monitoring/backup-alerts.yaml]
 evaluation_interval: 1h
 tests:
   - name: both timers stop

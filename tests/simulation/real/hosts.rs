@@ -54,7 +54,7 @@ impl Hosts {
         for name in ["bin", "releases", "drained", "machines/spare"] {
             fs::create_dir_all(hosts.root.join(name)).unwrap();
         }
-        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/lives/real/scripts");
+        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/real/scripts");
         for name in ["etcd", "hook", "moment", "service", "sh"] {
             link(&scripts.join(name), &hosts.root.join("bin").join(name));
         }

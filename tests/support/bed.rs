@@ -2,6 +2,9 @@
 //!
 //! The functions work on the bed that `HOSTS` names, so each bed has a test process of its own.
 
+pub mod cluster;
+pub mod writers;
+
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -11,7 +14,7 @@ use std::{env, thread};
 
 use tokio::time::Instant;
 
-const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/machines");
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../machines");
 
 /// Only ends a test that hangs.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -20,26 +23,26 @@ static IS_RENUMBERED: AtomicBool = AtomicBool::new(false);
 
 /// Booted hosts. They are shut down on drop, unless `KEEP` is set.
 #[derive(Debug)]
-pub(crate) struct Bed {
+pub struct Bed {
     folder: PathBuf,
 }
 
 impl Bed {
     /// Boots five hosts in a folder of this name. The first three form a cluster.
-    pub(crate) fn boot(name: &str, layout: &str) -> Self {
+    pub fn boot(name: &str, layout: &str) -> Self {
         Self::boot_with(name, layout, None)
     }
 
     /// The same with the etcd in this folder.
-    pub(crate) fn boot_with(name: &str, layout: &str, etcd: Option<&Path>) -> Self {
-        let bed = Self { folder: Path::new(env!("CARGO_TARGET_TMPDIR")).join(name) };
+    pub fn boot_with(name: &str, layout: &str, etcd: Option<&Path>) -> Self {
+        let bed = Self { folder: scratch_folder().join(name) };
         let etcd = etcd.map(|folder| ("ETCDPLAN_TEST_ETCD", folder));
         succeed(script("layout", &bed.folder).args(["up", layout]).envs(etcd));
         bed
     }
 
     /// A command that runs this program again, on the hosts' network.
-    pub(crate) fn enter(&self) -> Command {
+    pub fn enter(&self) -> Command {
         let mut command = script("hosts", &self.folder);
         command.arg("lan").arg(env::current_exe().unwrap());
         command
@@ -54,13 +57,18 @@ impl Drop for Bed {
     }
 }
 
+/// `CARGO_TARGET_TMPDIR`, which cargo gives only to the test program itself: `target/debug/deps/PROGRAM`.
+fn scratch_folder() -> PathBuf {
+    env::current_exe().unwrap().ancestors().nth(3).unwrap().join("tmp")
+}
+
 /// The address of a host.
-pub(crate) fn address(i: usize) -> String {
+pub fn address(i: usize) -> String {
     format!("10.77.0.{}{i}", if IS_RENUMBERED.load(Ordering::Relaxed) { 2 } else { 1 })
 }
 
 /// Gives the hosts that run other addresses, for the rest of this trial.
-pub(crate) fn renumber(all: &[usize]) {
+pub fn renumber(all: &[usize]) {
     for i in all {
         run(
             *i,
@@ -73,72 +81,72 @@ pub(crate) fn renumber(all: &[usize]) {
 }
 
 /// The folder with the hosts' files, including `ssh/config`, `ca.crt`, `client.crt` and `client.key`.
-pub(crate) fn folder() -> PathBuf {
+pub fn folder() -> PathBuf {
     env::var_os("HOSTS").unwrap().into()
 }
 
 /// Runs a shell command on a host as root, and returns what it prints.
-pub(crate) fn run(i: usize, command: &str) -> String {
+pub fn run(i: usize, command: &str) -> String {
     hosts(&["in", &i.to_string(), "sh", "-c", command])
 }
 
 /// Like [`run`], with a file of this machine as standard input.
-pub(crate) fn run_with_input(i: usize, command: &str, input: &Path) {
+pub fn run_with_input(i: usize, command: &str, input: &Path) {
     let arguments = ["in", &i.to_string(), "sh", "-c", command];
     succeed(script("hosts", &folder()).args(arguments).stdin(File::open(input).unwrap()));
 }
 
 /// Writes a file on a host. An existing file keeps its owner and mode.
-pub(crate) fn write(i: usize, path: &str, text: &str) {
+pub fn write(i: usize, path: &str, text: &str) {
     let text = shell_words::quote(text);
     run(i, &format!("mkdir -p $(dirname {path}) && printf %s {text} >{path}"));
 }
 
 /// Cuts the power of a host. Its peers are not told: their connections stay open.
-pub(crate) fn cut(i: usize) {
+pub fn cut(i: usize) {
     hosts(&["off", &i.to_string()]);
 }
 
 /// Moves a host and this folder onto two drives. From then on, [`cut`] loses all that was not synced.
-pub(crate) fn give_drives(i: usize, folder: &str) {
+pub fn give_drives(i: usize, folder: &str) {
     hosts(&["drives", &i.to_string(), folder]);
 }
 
 /// Powers a host on and waits until it accepts ssh logins.
-pub(crate) fn power_on(i: usize) {
+pub fn power_on(i: usize) {
     hosts(&["on", &i.to_string()]);
 }
 
 /// Reboots a host and waits until it accepts ssh logins.
-pub(crate) fn reboot(i: usize) {
+pub fn reboot(i: usize) {
     hosts(&["reboot", &i.to_string()]);
 }
 
 /// Runs its arguments on a network that reaches only h5.
-pub(crate) fn outside() -> Command {
+pub fn outside() -> Command {
     let mut command = script("hosts", &folder());
     command.arg("outside");
     command
 }
 
 /// Runs the script `static-pods`.
-pub(crate) fn static_pods(arguments: &[&str]) {
+pub fn static_pods(arguments: &[&str]) {
     succeed(script("static-pods", &folder()).args(arguments));
 }
 
 /// Runs the script `engines`.
-pub(crate) fn engines(arguments: &[&str]) {
+pub fn engines(arguments: &[&str]) {
     succeed(script("engines", &folder()).args(arguments));
 }
 
 /// The versions of etcd that the hosts have as images. Members begin with the first.
-pub(crate) fn image_versions() -> [String; 2] {
+pub fn image_versions() -> [String; 2] {
     let versions = fs::read_to_string(folder().join("versions")).unwrap();
     versions.lines().map(str::to_owned).collect::<Vec<_>>().try_into().unwrap()
 }
 
 /// Asks again and again, until there is an answer.
-pub(crate) fn wait_for<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
+pub fn wait_for<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     let began = Instant::now();
     loop {
         if let Some(answer) = ask() {
@@ -150,7 +158,7 @@ pub(crate) fn wait_for<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
 }
 
 /// Runs a command that must succeed, and returns its standard output.
-pub(crate) fn succeed(command: &mut Command) -> String {
+pub fn succeed(command: &mut Command) -> String {
     let Output { status, stdout, stderr } = command.output().unwrap();
     let (stdout, stderr) = (String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr));
     assert!(status.success(), "{command:?}: {stdout}{stderr}");

@@ -1,5 +1,5 @@
 # Cases for the example alerts. tests/lint runs them with `promtool test rules`.
-rule_files: [../examples/monitoring/alerts.yaml]
+rule_files: [../../examples/monitoring/alerts.yaml]
 evaluation_interval: 1m
 tests:
   - name: one of three members goes down

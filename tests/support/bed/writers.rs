@@ -18,11 +18,11 @@ use tonic::transport::Endpoint;
 use tower::ServiceExt as _;
 use tower::util::BoxCloneSyncService;
 
+use crate::bed::cluster::endpoint;
 use crate::bed::{folder, wait_for};
-use crate::cluster::endpoint;
 
 /// One client for each host, whether or not it has a member.
-pub(crate) struct Writers {
+pub struct Writers {
     is_over: Arc<AtomicBool>,
     writers: Vec<Writer>,
 }
@@ -36,7 +36,7 @@ struct Writer {
 
 impl Writers {
     /// Returns when the first members have acknowledged writes.
-    pub(crate) fn start() -> Self {
+    pub fn start() -> Self {
         let is_over = Arc::new(AtomicBool::new(false));
         let writers = (1..=5).map(|host| {
             let acknowledged = Arc::new(AtomicUsize::new(0));
@@ -50,7 +50,7 @@ impl Writers {
     }
 
     /// Stops the writers, and checks that each of these members takes writes and has every acknowledged one.
-    pub(crate) fn verify(self, members: &[usize]) {
+    pub fn verify(self, members: &[usize]) {
         self.await_writes(members);
         self.is_over.store(true, Ordering::Relaxed);
         let mut written = Vec::new();
@@ -98,7 +98,7 @@ async fn keys(host: usize) -> Option<BTreeSet<String>> {
 }
 
 /// The client connects on its first call.
-pub(crate) async fn connect(host: usize) -> Client {
+pub async fn connect(host: usize) -> Client {
     let certificate = |file| CertificateDer::from_pem_file(folder().join(file)).unwrap();
     let key = PrivateKeyDer::from_pem_file(folder().join("client.key")).unwrap();
     let mut roots = RootCertStore::empty();
@@ -115,6 +115,6 @@ pub(crate) async fn connect(host: usize) -> Client {
     Client::from_channel(channel, None).await.unwrap()
 }
 
-pub(crate) fn runtime() -> Runtime {
+pub fn runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().unwrap()
 }

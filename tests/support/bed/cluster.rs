@@ -10,23 +10,23 @@ use crate::bed::{address, folder, run, wait_for};
 static HAS_HTTPS: AtomicBool = AtomicBool::new(true);
 
 /// Chooses the scheme of all later connections in this trial.
-pub(crate) fn use_https(has_https: bool) {
+pub fn use_https(has_https: bool) {
     HAS_HTTPS.store(has_https, Ordering::Relaxed);
 }
 
 /// A member's client URL.
-pub(crate) fn endpoint(host: usize) -> String {
+pub fn endpoint(host: usize) -> String {
     let scheme = if HAS_HTTPS.load(Ordering::Relaxed) { "https" } else { "http" };
     format!("{scheme}://{}:2379", address(host))
 }
 
 /// Waits until a member serves reads that need a quorum.
-pub(crate) fn await_health(host: usize) {
+pub fn await_health(host: usize) {
     wait_for(&format!("h{host} to be healthy"), || etcdctl(host, &["get", "health"]));
 }
 
 /// The hosts of all members, in order, as this member knows them. Each must be a voter named after its host.
-pub(crate) fn voters(host: usize) -> Vec<usize> {
+pub fn voters(host: usize) -> Vec<usize> {
     let list = wait_for("the member list", || etcdctl(host, &["member", "list"]));
     let mut hosts = Vec::new();
     for member in list["members"].as_array().unwrap() {
@@ -41,14 +41,14 @@ pub(crate) fn voters(host: usize) -> Vec<usize> {
 
 /// What a member says about itself.
 #[derive(Debug)]
-pub(crate) struct Status {
+pub struct Status {
     pub id: u64,
     pub is_leader: bool,
     pub term: u64,
     pub version: String,
 }
 
-pub(crate) fn status(host: usize) -> Status {
+pub fn status(host: usize) -> Status {
     let answer = wait_for("a status", || etcdctl(host, &["endpoint", "status"]));
     let status = &answer[0]["Status"];
     Status {
@@ -59,11 +59,11 @@ pub(crate) fn status(host: usize) -> Status {
     }
 }
 
-pub(crate) fn leader(hosts: &[usize]) -> usize {
+pub fn leader(hosts: &[usize]) -> usize {
     wait_for("a leader", || hosts.iter().copied().find(|&host| status(host).is_leader))
 }
 
-pub(crate) fn make_leader(host: usize, members: &[usize]) {
+pub fn make_leader(host: usize, members: &[usize]) {
     let id = format!("{:x}", status(host).id);
     wait_for(&format!("h{host} to lead"), || {
         etcdctl(leader(members), &["move-leader", &id]);
@@ -72,7 +72,7 @@ pub(crate) fn make_leader(host: usize, members: &[usize]) {
 }
 
 /// The quota that a member's `/metrics` show.
-pub(crate) fn quota(host: usize) -> u64 {
+pub fn quota(host: usize) -> u64 {
     let page = wait_for("the metrics", || {
         let mut curl = Command::new("curl");
         curl.args(["--disable", "--fail", "--noproxy", "*", "--max-time", "20"]);
@@ -84,25 +84,25 @@ pub(crate) fn quota(host: usize) -> u64 {
 }
 
 /// The ids of the etcd servers on a host. `etcd --version`, a gateway and a script named `etcd` are not servers.
-pub(crate) fn processes(host: usize) -> Vec<u32> {
+pub fn processes(host: usize) -> Vec<u32> {
     let others = "-e --version -e ' Z' -e 'etcd gateway' -e ' /bin/bash '";
     let listed = run(host, &format!("ps -C etcd -o pid=,stat=,args= | grep -v {others} || true"));
     listed.lines().map(|line| line.split_whitespace().next().unwrap().parse().unwrap()).collect()
 }
 
 /// The id of the one etcd on a host.
-pub(crate) fn process(host: usize) -> u32 {
+pub fn process(host: usize) -> u32 {
     let processes = processes(host);
     assert_eq!(processes.len(), 1, "h{host} runs etcd as {processes:?}");
     processes[0]
 }
 
 /// When a host's etcd started, in clock ticks. All hosts share the clock.
-pub(crate) fn started(host: usize) -> u64 {
+pub fn started(host: usize) -> u64 {
     run(host, &format!("cut -d ' ' -f 22 /proc/{}/stat", process(host))).trim().parse().unwrap()
 }
 
-pub(crate) fn etcdctl(host: usize, arguments: &[&str]) -> Option<Value> {
+pub fn etcdctl(host: usize, arguments: &[&str]) -> Option<Value> {
     let mut etcdctl = Command::new(folder().join("etcdctl"));
     etcdctl.args(["--endpoints", &endpoint(host), "--write-out", "json"]).args(arguments);
     let output = with_certificates(&mut etcdctl).output().unwrap();
@@ -110,7 +110,7 @@ pub(crate) fn etcdctl(host: usize, arguments: &[&str]) -> Option<Value> {
 }
 
 /// curl, etcdctl and etcdplan have the same three flags.
-pub(crate) fn with_certificates(command: &mut Command) -> &mut Command {
+pub fn with_certificates(command: &mut Command) -> &mut Command {
     for (flag, file) in [("--cacert", "ca.crt"), ("--cert", "client.crt"), ("--key", "client.key")]
     {
         command.arg(flag).arg(folder().join(file));

@@ -12,7 +12,7 @@ use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Clients that write a few hundred times per second, each under its own key prefix.
-pub(crate) struct Writers {
+pub struct Writers {
     is_over: Arc<AtomicBool>,
     longest_gap: Arc<Mutex<(Instant, Duration)>>,
     threads: Vec<JoinHandle<u64>>,
@@ -20,7 +20,7 @@ pub(crate) struct Writers {
 
 impl Writers {
     /// Starts writing to whichever endpoints answer.
-    pub(crate) fn start(endpoints: &[String]) -> Self {
+    pub fn start(endpoints: &[String]) -> Self {
         let is_over = Arc::new(AtomicBool::new(false));
         let longest_gap = Arc::new(Mutex::new((Instant::now(), Duration::ZERO)));
         let threads = (0..4).map(|writer| {
@@ -37,13 +37,13 @@ impl Writers {
     }
 
     /// When a write was last acknowledged.
-    pub(crate) fn last_write(&self) -> Instant {
+    pub fn last_write(&self) -> Instant {
         self.longest_gap.lock().unwrap().0
     }
 
     /// Stops the writers and checks that this member has every acknowledged write. Returns the number of
     /// writes and the longest gap between them.
-    pub(crate) async fn verify(mut self, endpoint: &str) -> (u64, Duration) {
+    pub async fn verify(mut self, endpoint: &str) -> (u64, Duration) {
         self.is_over.store(true, Ordering::Relaxed);
         let mut acknowledged = 0;
         let client = connect(endpoint).await.unwrap();
@@ -69,7 +69,7 @@ impl Drop for Writers {
     }
 }
 
-pub(crate) async fn connect(endpoint: &str) -> Result<Client, etcd_client::Error> {
+pub async fn connect(endpoint: &str) -> Result<Client, etcd_client::Error> {
     let options = ConnectOptions::new().with_connect_timeout(Duration::from_secs(1));
     Client::connect([endpoint], Some(options)).await
 }
