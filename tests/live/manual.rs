@@ -44,7 +44,7 @@ fn a_cluster_is_adopted_changed_and_watched() {
         ANSWER=prod-eu
     ";
     let commands = |page| blocks(page, "prod-eu.yaml").concat();
-    let later = ["members", "reuse-host", "documents", "ci", "monitoring", "space", "data-check"];
+    let later = ["members", "documents", "ci", "space", "monitoring"];
     let later = later.map(commands).concat();
     let output = run(1, &Program::all()[0], &[PROD_EU, &commands("adopt"), edit, &later]);
     assert!(output.contains("Apply complete! 1 added, 0 changed, 1 destroyed."), "{output}");
@@ -88,7 +88,6 @@ fn every_way_back_from_a_lost_quorum_is_planned() {
         PROD_EU,
         "mkdir -p lib backups && ln -s $PWD/members/infra0/*/data lib/etcd",
         &blocks("backups", "etcdplan").concat(),
-        &blocks("drill", "etcdplan").concat(),
         "mv backups/*-rev*.db backups/prod-eu-2026-11-24T115547Z.db",
         &restore("--allow-outage"),
         LOSE_TWO,
@@ -150,7 +149,7 @@ fn an_unfinished_apply_is_continued_by_pasting_its_help() {
 
 #[test]
 fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
-    let page = |word| blocks("deleted-keys", word).concat();
+    let page = |word| blocks("restore", word).concat();
     let prepare = r#"
         export ETCDCTL_ENDPOINTS=https://10.0.4.11:2379
         command -v etcdutl || etcdutl() { etcdctl "$@"; }

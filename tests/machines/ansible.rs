@@ -1,4 +1,4 @@
-//! The page `docs/ansible.md`, with real Ansible.
+//! The section "Ansible" of `docs/drivers.md`, with real Ansible.
 
 use std::fs;
 use std::path::Path;
@@ -45,8 +45,9 @@ fn follow_the_page() {
     for name in ["playbook", "etcd.yml", "etcd.env.j2"] {
         fs::copy(example.join(name), desk().join(name)).unwrap();
     }
-    let page = fs::read_to_string(example.join("../../docs/ansible.md")).unwrap();
-    let yaml = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
+    let page = fs::read_to_string(example.join("../../docs/drivers.md")).unwrap();
+    let (_, section) = page.split_once("\n## Ansible\n").unwrap();
+    let yaml = section.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
     let sections: Value = serde_yaml::from_str(yaml).unwrap();
     operator::edit(|topology| {
         for section in ["driver", "host"] {
