@@ -5,6 +5,8 @@
 USE_MANUAL_RUN="To go on, start the manual run for that file. It shows the current plan, and applies it when you confirm \
 its id. Then re-run this job for any other clusters."
 
+LISTS=(applied unchanged unmade withdrawn unseen)
+
 apply_merges() {
   local merge merge_commit number last_commit merged_at
   [ ${#expected_ids[@]} = 0 ] || stop 64 "$(forge_input expect) is only for the command 'manual'."
@@ -25,7 +27,7 @@ apply_merges() {
 }
 
 apply_merge() {
-  local file unreviewed=() is_marked=
+  local file unreviewed=() is_marked='' has_news=
   if was_applied_by_old_release; then
     echo "The $request_noun $number has already been applied." | tee -a "$work/summary.md"
     return
@@ -43,10 +45,13 @@ apply_merge() {
       "Repair the cause, and re-run the job. For a new cluster, start the manual run with $(code --bootstrap)."
     return
   fi
-  if [ -z "$has_health" ]; then
-    down_before=$(down_in_plan) has_health=yes
-    if [[ ${#clusters[@]} != 0 && ${#unreviewed[@]} = 0 ]]; then mark_merge; fi
-  fi
+  for file in "${clusters[@]}"; do
+    [[ -z $has_health || -n ${unseen[$file]:-} ]] || continue
+    note_health "$file"
+    has_news=yes
+  done
+  has_health=yes
+  if [[ -n $has_news && ${#unreviewed[@]} = 0 ]]; then mark_merge; fi
   if [ ${#unreviewed[@]} != 0 ]; then
     conclude 4 "Nothing was applied" \
       "There is no reviewed plan for $(code_list "${unreviewed[@]}"), because $why_unreviewed." "$USE_MANUAL_RUN"
@@ -82,16 +87,19 @@ read_review() {
 
 # Reads what earlier attempts have recorded in this job's result.
 read_record() {
-  local result kind position
+  local result kind position file
   result=$(own_result)
   earlier_marker=${result%%$'\n'*}
-  left_earlier=$(sed -n 's/^> \(- Left to do in .*\)/\1/p' <<<"$result")
-  finished=() down_before='' has_health=''
+  warned_earlier=$(sed -n 's/^> \(- Warning for .*\)/\1/p' <<<"$result")
+  if is_withdrawn_in_another_job; then is_called_off=yes; else is_called_off=''; fi
+  finished=() unseen=() down_before='' has_health=''
   if [[ $earlier_marker =~ \ down=([0-9a-f,]*)\  ]]; then down_before=${BASH_REMATCH[1]} has_health=yes; fi
-  for kind in applied unchanged unmade; do
+  for kind in "${LISTS[@]}"; do
     [[ $earlier_marker =~ \ $kind=([0-9,]+)\  ]] || continue
     for position in ${BASH_REMATCH[1]//,/ }; do
-      [ -z "${commented_files[position - 1]:-}" ] || finished[${commented_files[position - 1]}]=$kind
+      file=${commented_files[position - 1]:-}
+      [ -n "$file" ] || continue
+      if [ "$kind" = unseen ]; then unseen[$file]=yes; else finished[$file]=$kind; fi
     done
   done
 }
@@ -101,16 +109,17 @@ was_applied_by_old_release() { [[ $earlier_marker = *" state=applied "* && -z $h
 
 # save_result STATE MARKDOWN: writes this job's result, with the record that `read_record` reads.
 save_result() {
-  local record='' kind index positions
+  local record='' kind index file positions
   [ -n "$number" ] || return 0
   if [ -n "$has_health" ]; then
     record="down=$down_before"
-    for kind in applied unchanged unmade; do
+    for kind in "${LISTS[@]}"; do
       positions=
       for index in "${!commented_files[@]}"; do
-        [ "${finished[${commented_files[index]}]:-}" != "$kind" ] || positions+=${positions:+,}$((index + 1))
+        file=${commented_files[index]}
+        [ "${finished[$file]:-${unseen[$file]:+unseen}}" != "$kind" ] || positions+=${positions:+,}$((index + 1))
       done
-      record+=" $kind=$positions"
+      record+=${positions:+ $kind=$positions}
     done
   fi
   read_merged_comment "$number" "$merged_at"
@@ -120,7 +129,7 @@ save_result() {
 # This text remains if the runner is lost.
 mark_merge() {
   save_result started "$(alert NOTE "**Being applied** in $(run_link). If that run has ended without a result here, re-run it." \
-    ${left_earlier:+"$left_earlier"})"
+    ${warned_earlier:+"$warned_earlier"})"
 }
 
 # Prints a list for `plan --changed`.
@@ -142,21 +151,34 @@ pushed_files() {
 }
 
 apply_reviewed() {
-  local report headline="The rollout has finished"
+  local file gone=() others=() report headline="The rollout has finished"
   if [[ " ${finished[*]} " = *" applied "* ]]; then
     echo "What has already been applied is not applied again. Only the health of those clusters is checked."
   fi
+  for file in "${commented_files[@]}"; do
+    if [[ ! -e $file && ${finished[$file]:-withdrawn} = withdrawn ]]; then
+      gone+=("$file")
+      finished[$file]=withdrawn is_called_off=yes
+    elif [ -e "$file" ] && ! is_planned "$file"; then
+      others+=("$file")
+    fi
+  done
+  [ ${#others[@]} = 0 ] || headline="This job has finished"
   [ ${#clusters[@]} != 0 ] || headline="This job has no cluster to change"
   roll_out
   report=$(
     [ -z "$rollout_report" ] || echo "$rollout_report"
-    list_skipped
+    [ ${#gone[@]} = 0 ] || echo "- Skipped $(code_list "${gone[@]}"): moved or deleted since the review."
+    [ ${#others[@]} = 0 ] || echo "- Skipped $(code_list "${others[@]}"): not among the $(forge_input files) of this job."
     list_waiting
   )
   if [ "$rollout_exit" = 0 ]; then
     conclude 0 "$headline" ${report:+"$report"}
   elif [ "$signals" != 0 ]; then
     conclude "$rollout_exit" "The rollout was cancelled" "$report" "Re-run the job to continue."
+  elif [[ $rollout_exit = 4 && -n $is_called_off ]]; then
+    conclude 4 "The rollout has stopped" "$report" "An earlier cluster has not got its reviewed change, and its file has \
+changed since. So this run changes no later cluster. To call the change off, revert the rest of it. $USE_MANUAL_RUN"
   elif [ "$rollout_exit" = 4 ]; then
     conclude 4 "The rollout has stopped" "$report" \
       "That cluster or its file has changed since the review, so this run has not touched it. $USE_MANUAL_RUN"
@@ -164,16 +186,6 @@ apply_reviewed() {
     conclude "$rollout_exit" "The rollout has failed" "$report" \
       "The log of the run has the details. Repair the cause, and re-run the job to continue."
   fi
-}
-
-# The reviewed files that this job does not apply.
-list_skipped() {
-  local file others=()
-  for file in "${commented_files[@]}"; do
-    [ -n "${finished[$file]:-}" ] || is_planned "$file" || others+=("$file")
-  done
-  [ ${#others[@]} = 0 ] ||
-    echo "- Skipped $(code_list "${others[@]}"): moved or deleted since the review, or not in $(forge_input files) of this job."
 }
 
 list_waiting() {
@@ -193,7 +205,7 @@ conclude() {
     kind=CAUTION state=failed
     fail "$exit_code" "$headline${number:+ for $request_noun $number}."
     [ "$merge_commit" = "$commit" ] || waiting+=("$number")
-  elif [[ " ${finished[*]} " = *" unmade "* || ${#clusters[@]} = 0 ]]; then
+  elif [[ ${finished[*]} =~ unmade|withdrawn || ${#clusters[@]} = 0 ]]; then
     state=finished
   fi
   result=$(alert "$kind" "**$headline** in $(run_link)." "$@")

@@ -9,10 +9,10 @@
 #
 # Each job that applies has one result: a marker, and the lines of a quotation. The marker is that run's mark on the merge.
 #
-#   <!-- etcdplan:result files=DIGEST state=STATE run=RUN down=ID,ID applied=1,2 unchanged=3 unmade= -->
+#   <!-- etcdplan:result files=DIGEST state=STATE run=RUN down=ID,ID applied=1,2 unchanged=3 -->
 #
-# `down` has the members that were down before the first attempt. The three lists have the clusters that this job has
-# finished with, by their position in the comment. rollout.sh explains them.
+# `down` has the members that were down before the first attempt. The lists after it say how far this job is with
+# each cluster, by its position in the comment. rollout.sh explains them.
 
 # Finds out how this job's comments can be recognized.
 log_in() {
@@ -69,23 +69,28 @@ read_merged_comment() {
   if [ "$planned_at" -gt "$(date -d "$2" +%s)" ]; then sed -i "1c $review_marker -->" "$work/comment.md"; fi
 }
 
-# The next three look at the comments of all names, because the jobs of one rollout may have different names.
+# The next five look at the comments of all names, because the jobs of one rollout may have different names.
 has_plan() { grep -q '^<!-- etcdplan:v1 ' "$work/all-comments.md"; }
 
 is_marked_by_another_run() {
   grep '^<!-- etcdplan:result ' "$work/all-comments.md" | grep -v " run=$run_id " >/dev/null
 }
 
-# A job has not finished, or has not even started. A result of etcdplan 0.2 has no lists.
-is_unfinished() {
+has_unfinished_job() { grep -qE '^<!-- etcdplan:result .* state=(started|failed) ' "$work/all-comments.md"; }
+
+# As when the job for production was rejected. A result of etcdplan 0.2 has no lists.
+has_cluster_without_result() {
   awk '
     /^<!-- etcdplan:v1 / { left++ }
     /^<!-- etcdplan:result / {
-      if (/ state=(started|failed) /) has_stopped = 1
       if (!/ down=/) lacks_lists = 1
-      for (i = 1; i <= NF; i++) if ($i ~ /^(applied|unchanged|unmade)=./) left -= split($i, positions, ",")
+      for (i = 1; i <= NF; i++) if ($i ~ /^(applied|unchanged|unmade|withdrawn)=/) left -= split($i, positions, ",")
     }
-    END { exit !(has_stopped || (left > 0 && !lacks_lists)) }' "$work/all-comments.md"
+    END { exit !(left > 0 && !lacks_lists) }' "$work/all-comments.md"
+}
+
+is_withdrawn_in_another_job() {
+  grep '^<!-- etcdplan:result .* withdrawn=' "$work/all-comments.md" | grep -v "^$result_marker " >/dev/null
 }
 
 # Prints this job's result: its marker, and its text.

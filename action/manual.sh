@@ -19,16 +19,20 @@ show_ids() {
 }
 
 apply_expected() {
-  local index
+  local index file
   if [ ${#clusters[@]} = 0 ] || has_two_files_for_one_cluster; then
     stop "$etcdplan_exit" "Planning has failed: $(last_error)"
   fi
   [ ${#expected_ids[@]} = ${#clusters[@]} ] || stop 64 \
     "$(forge_input expect) needs one id for each cluster: ${#clusters[@]}, not ${#expected_ids[@]}. Leave it empty to see them."
   for index in "${!clusters[@]}"; do
-    reviewed[${clusters[index]}]=${expected_ids[index]}
+    file=${clusters[index]}
+    reviewed[$file]=${expected_ids[index]}
+    # With another id, an earlier attempt may have changed the cluster. Nothing has recorded how it was before.
+    if jq --slurp --exit-status --arg id "${reviewed[$file]}" 'any(.changeID == $id)' "$work/plan.json" >/dev/null; then
+      note_health "$file"
+    fi
   done
-  down_before=$(down_in_plan)
   roll_out
   printf '\n%s\n\n' "$rollout_report" | tee -a "$work/summary.md"
   case $rollout_exit in

@@ -24,9 +24,11 @@ find_merges() {
       is_marked_by_another_run ||
         forge_log warning "The later $request_noun $number is not applied yet. If its run was cancelled, re-run it."
     elif is_marked_by_another_run; then
-      is_unfinished || break
-      waiting+=("$number")
-      forge_log warning "The rollout of $request_noun $number has not finished. It waits for a re-run of its run."
+      if has_unfinished_job || has_cluster_without_result; then
+        waiting+=("$number")
+        forge_log warning "The rollout of $request_noun $number has not finished. It waits for a re-run of its run."
+      fi
+      has_unfinished_job || break
     elif [ ${#waiting[@]} = 0 ]; then
       # The run of a marked merge has already looked further back.
       dropped_merges=("$merge" "${dropped_merges[@]}")

@@ -76,7 +76,7 @@ class Merges(Story):
 
         staging.kill_member(2)
         self.github.apply(push).fails("exit-code=3")
-        self.assert_comment(request, "down now, but not before the rollout: infra2`")
+        self.assert_comment(request, "not seen down before the rollout: infra2`")
 
     def test_a_renamed_file_does_not_drop_out_of_the_rollout(self) -> None:
         staging, production = self.cluster("staging/eu"), self.cluster()
@@ -86,6 +86,18 @@ class Merges(Story):
         staging.file.rename(staging.file.with_name("west.yaml"))
         self.repository.push()
         self.github.apply(push).fails("no reviewed plan for `clusters/staging/west.yaml`")
+        self.assertEqual(production.members(), [0])
+
+    def test_a_change_that_is_withdrawn_from_staging_spares_production(self) -> None:
+        staging, production = self.cluster("staging/eu"), self.cluster()
+        staging.add_learner()
+        production.add_learner()
+        request = self.reviewed()
+        push = self.repository.merge(request)
+        staging.remove_learner()
+        self.repository.push()
+        self.github.apply(push).fails("exit-code=4")
+        self.assert_comment(request, "the file no longer asks for it", "changes no later cluster")
         self.assertEqual(production.members(), [0])
 
     def test_a_second_merge_during_an_apply(self) -> None:

@@ -101,6 +101,12 @@ def plan(clusters: dict[str, Cluster], checkout: Path, arguments: list[str]) -> 
     return code
 
 
+def plan_one(clusters: dict[str, Cluster], checkout: Path, arguments: list[str]) -> tuple[int, str]:
+    cluster = clusters[Path(option(arguments, "--file")[0]).stem]
+    summary = {"steps": int(wanted_value(checkout, cluster.name) != cluster.value)}
+    return (0, json.dumps({"applyable": True, "summary": summary})) if cluster.is_reachable else (1, "")
+
+
 def result(cluster: Cluster, change: str | None, expected: str, outcome: str, code: int) -> str:
     """The fields of `apply --format json` that the scripts read."""
     health = {"takesWrites": not cluster.has_alarm, "alarms": ["NOSPACE"] * cluster.has_alarm, "members": cluster.members()}

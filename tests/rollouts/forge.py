@@ -26,6 +26,7 @@ class Merge:
     before: str
     time: str
     touched: list[str]
+    files: Files
     # The change ids that the comments had at that moment, for the last commit.
     shown: set[str]
 
@@ -78,7 +79,7 @@ class Forge:
         self.files |= request.edits
         reviews = [comment.body for comment in request.comments if f" commit={request.commit} " in comment.body]
         shown = set(re.findall(r" change=(\w+) ", "".join(reviews)))
-        request.merge = Merge(self.main, before, self.now(), touched, shown)
+        request.merge = Merge(self.main, before, self.now(), touched, dict(self.files), shown)
 
     def answer(self, method: str, path: str, body: str) -> tuple[object, Request | None]:
         """Returns the answer to a call of either API, and the request whose comments it concerns."""

@@ -10,7 +10,9 @@ from jobs import Job
 class Invariants:
     def __init__(self, clusters: dict[str, Cluster]) -> None:
         self.clusters = clusters
-        # By the number of a request: the clusters that have had its change, and those that were well when last asked.
+        # By the number of a request: the clusters that have had its change, those that have matched a later file, and
+        # those of both kinds that were well when last asked.
+        self.changed: dict[int, set[str]] = defaultdict(set)
         self.complete: dict[int, set[str]] = defaultdict(set)
         self.well: dict[int, set[str]] = defaultdict(set)
         self.down_before: dict[tuple[int, str], set[str]] = {}
@@ -24,13 +26,17 @@ class Invariants:
         assert request.merge and change in request.merge.shown, (
             f"{name} gets a change that no comment of request {request.number} showed before the merge"
         )
+        passed = self.well[request.number] & self.changed[request.number]
         for earlier in ORDER[: ORDER.index(name)]:
-            assert earlier not in request.merge.touched or earlier in self.well[request.number], (
+            assert earlier not in request.merge.touched or earlier in passed, (
                 f"{name} gets the change of request {request.number}, which {earlier} has not passed"
             )
 
     def after_apply(self, request: Request, name: str, wanted: int) -> None:
         cluster, number = self.clusters[name], request.number
+        assert request.merge
+        if cluster.is_reachable and cluster.value == int(request.merge.files[name].split()[0]):
+            self.changed[number].add(name)
         if cluster.is_reachable and cluster.value == wanted:
             self.complete[number].add(name)
         serves = cluster.is_reachable and not cluster.has_alarm and cluster.down <= self.down_before[number, name]

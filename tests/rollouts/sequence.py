@@ -106,6 +106,8 @@ class Sequence:
         files, number = self.forge.files, len(self.forge.requests) + 1
         if self.history and self.chance(0.2):
             kind, edits = "a request reverts the last merge:", self.history[-1]
+        elif self.history and self.chance(0.2):
+            kind, edits = "a request reverts one file:", dict([self.random.choice(list(self.history[-1].items()))])
         elif self.history and self.chance(0.35):
             name = self.random.choice(ORDER)
             kind, edits = "a request adds a remark:", {name: f"{files[name]}# {number}\n"}
@@ -201,6 +203,8 @@ class Sequence:
                 output, request = self.forge.answer(*call.api(), call.input)
                 at_hand = request or at_hand
                 return 0, json.dumps(output)
+            if call.arguments[0] == "plan" and "--changed" not in call.arguments:
+                return clusters.plan_one(self.clusters, runner.checkout, call.arguments)
             if call.arguments[0] == "plan":
                 return clusters.plan(self.clusters, runner.checkout, call.arguments), ""
             return self.apply_to_cluster(call.arguments, job, at_hand, is_caught_up=at_hand is not own)
