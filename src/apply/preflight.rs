@@ -188,7 +188,7 @@ async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Findin
     let Some(Step { action, .. }) = left.steps.iter().find(needs_root) else { return Ok(()) };
     Err(Finding::refusal(
         code::NOT_PERMITTED,
-        format!("this user has no right for {}", action.doing()),
+        format!("etcd would refuse a step to this user: {}", action.doing()),
     )
     .detail(denial)
     .help("log in as a user with the role `root`"))

@@ -141,8 +141,10 @@ pub(super) fn failure(action: &Action, error: &Error) -> Finding {
     if is_cut_off || message.contains("transport error") {
         return Finding::not_yet("E0427", format!("etcd has not done this yet: {message}"));
     }
-    let refusal =
-        Finding::refusal("E0425", format!("etcd does not allow {}: {message}", action.doing()));
+    let refusal = Finding::refusal(
+        "E0425",
+        format!("etcd refuses the request for {}: {message}", action.doing()),
+    );
     if is_auth_error(&message) {
         refusal.help("log in as a user with the role `root`")
     } else if matches!(action.op(), Op::Defragment { .. })

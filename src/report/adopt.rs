@@ -38,10 +38,11 @@ pub(crate) fn topology_file(
     file.line("apiVersion: etcdplan/v1");
     file.cluster(live, name);
     file.connect(connect, &route.access);
-    let recorded = record.and_then(|record| RecordedSettings::new(record, live));
-    let (syncs_settings, recorded) = (recorded.is_some(), recorded.unwrap_or_default());
     let unseen = Hosts::default();
     let hosts = reached.map_or(&unseen, |reached| reached.hosts);
+    let recorded = record.map(|record| RecordedSettings::new(record, live, hosts));
+    let recorded = recorded.and_then(|it| it.map_err(|why| file.warnings.push(why)).ok());
+    let (syncs_settings, recorded) = (recorded.is_some(), recorded.unwrap_or_default());
     if let Some(reached) = reached {
         file.driver(reached.ssh);
     } else {

@@ -55,11 +55,11 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 }
 
 impl Alternative {
-    pub(super) const fn name(self) -> &'static str {
+    pub(super) const fn short(self) -> &'static str {
         match self {
-            Self::MoveLeader | Self::MoveLeaderToTrusted => "a possible move of leadership",
-            Self::UndoMove => "the undoing of a failed copy",
-            Self::RenameData | Self::RenameUnseenData => "a possible renaming",
+            Self::MoveLeader | Self::MoveLeaderToTrusted => "may move leadership",
+            Self::UndoMove => "undoes a failed copy",
+            Self::RenameData | Self::RenameUnseenData => "may only rename the data",
         }
     }
 

@@ -14,18 +14,18 @@ use crate::report::{Depth, Reader, alternatives, code, settings};
 use crate::topology::Hook;
 
 struct Effect {
-    /// What a later step calls it.
-    name: String,
+    /// What a later step says in place of the same words.
+    short: String,
     words: String,
 }
 
-/// The effects of one step after the other. What an earlier step has described is only named.
+/// The effects of one step after the other. What an earlier step has described is said in short.
 pub(super) struct Effects<'p> {
     plan: &'p Document,
     reader: Reader,
     depth: Depth,
     preparations: Vec<(&'p Step, Preparation)>,
-    /// The words that each name stood for last.
+    /// The words that each short form stood for last.
     described: BTreeMap<String, String>,
 }
 
@@ -37,18 +37,17 @@ impl<'p> Effects<'p> {
 
     /// The lines below a step in the table.
     pub(super) fn lines(&mut self, step: &Step) -> Vec<Text> {
-        let (mut lines, mut repeated) = (Vec::new(), Vec::new());
-        for effect in self.of_step(step, settings::at_step(self.plan, step)) {
-            let before = self.described.insert(effect.name.clone(), effect.words.clone());
-            if before.as_ref() == Some(&effect.words) {
-                repeated.push(effect);
-            } else {
-                lines.push(effect.words.into());
+        let (mut lines, mut follows_short) = (Vec::<String>::new(), false);
+        for Effect { short, words } in self.of_step(step, settings::at_step(self.plan, step)) {
+            let is_known =
+                self.described.insert(short.clone(), words.clone()).as_ref() == Some(&words);
+            match lines.last_mut() {
+                Some(line) if is_known && follows_short => line.extend(["; ", &short]),
+                _ => lines.push(if is_known { short } else { words }),
             }
+            follows_short = is_known;
         }
-        let names: Vec<_> = repeated.into_iter().map(|effect| effect.name).collect();
-        lines.extend((!names.is_empty()).then(|| format!("as above: {}", names.join(", ")).into()));
-        lines
+        lines.into_iter().map(Text::from).collect()
     }
 
     /// All effects of a step in full, for a graph, which has no other place for them.
@@ -64,16 +63,16 @@ impl<'p> Effects<'p> {
         let hooks = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot];
         effects.extend(hooks.into_iter().filter_map(|hook| self.hook(hook, step)));
         let alternative = alternatives::of_step(plan, step);
-        effects.extend(alternative.map(|it| Effect::new(it.name(), it.words())));
+        effects.extend(alternative.map(|it| Effect::new(it.short(), it.words())));
         effects.extend(self.argument(step));
-        effects.extend(settings.map(|words| Effect::new("the settings", words)));
+        effects.extend(settings.map(|words| Effect::new("applies the same settings", words)));
         effects.extend(plan.version_to_put_back(step).map(|newer| {
             let words = format!("if this etcd fails, installs etcd {newer} again, and stops");
-            Effect::new("the way back", words)
+            Effect::new("has the same way back", words)
         }));
         if self.may_rename_removed_data(step) {
             let words = "renames any data of a removed member there to `member.removed-ID`";
-            effects.push(Effect::new("the renaming of old data", words));
+            effects.push(Effect::new("renames old data", words));
         }
         effects.extend(self.departure(step));
         effects.extend(self.hook(Hook::AfterStart, step));
@@ -82,10 +81,10 @@ impl<'p> Effects<'p> {
 
     /// A comparison of hashes only reads, and nearly every plan has one.
     fn preparation(&self, preparation: &Preparation) -> Option<Effect> {
-        let snapshot = |words| Effect::new("the raft snapshot", words);
+        let snapshot = |words| Effect::new("first causes a raft snapshot", words);
         Some(match preparation {
             Preparation::CopyAhead { .. } => {
-                Effect::new("the early copy", "the member still serves during that copy")
+                Effect::new("serves during that copy", "the member still serves during that copy")
             }
             Preparation::ForceSnapshots { version, .. } if *version < WITHOUT_V2_REQUESTS => {
                 snapshot(
@@ -99,9 +98,10 @@ impl<'p> Effects<'p> {
                 "first makes the voters write a raft snapshot, so that the history does not fill a new member",
             ),
             Preparation::VerifyHashes(_) if self.depth == Depth::Normal => return None,
-            Preparation::VerifyHashes(_) => {
-                Effect::new("the hashes", "first compares the hashes of the members' data")
-            }
+            Preparation::VerifyHashes(_) => Effect::new(
+                "first compares the hashes",
+                "first compares the hashes of the members' data",
+            ),
         })
     }
 
@@ -109,19 +109,19 @@ impl<'p> Effects<'p> {
         let program = code(shell_words::join(self.plan.hooks().program(hook)?));
         self.plan.steps_with(hook).find(|other| other.id == step.id)?;
         let when = if hook == Hook::AfterStart { "then" } else { "first" };
-        let name = format!("the hook `{hook}`");
-        Some(Effect { words: format!("{when} runs {name}: {program}"), name })
+        let words = format!("{when} runs the hook `{hook}`: {program}");
+        Some(Effect { short: format!("{when} runs `{hook}`"), words })
     }
 
     /// What is too long for the title.
     fn argument(&self, step: &Step) -> Option<Effect> {
         match step.op() {
             Op::Restore { from: Origin::Backup { path, .. }, .. } => {
-                Some(Effect::new("the backup", format!("restores {}", code(path))))
+                Some(Effect::new("restores the same backup", format!("restores {}", code(path))))
             }
             Op::Reboot { .. } => {
                 let program = code(shell_words::join(self.plan.reboot_program()?));
-                Some(Effect::new("the command", format!("runs {program}")))
+                Some(Effect::new("runs the same command", format!("runs {program}")))
             }
             _ => None,
         }
@@ -155,12 +155,12 @@ impl<'p> Effects<'p> {
             }
             Reader::Reviewer => "its client URL goes away, with no pause to update clients".into(),
         };
-        Some(Effect::new("the client URL", words))
+        Some(Effect::new("its client URL goes away", words))
     }
 }
 
 impl Effect {
-    fn new(name: &str, words: impl Into<String>) -> Self {
-        Self { name: name.to_owned(), words: words.into() }
+    fn new(short: &str, words: impl Into<String>) -> Self {
+        Self { short: short.to_owned(), words: words.into() }
     }
 }

@@ -68,6 +68,22 @@ fn every_driver_shows_the_diff_and_removes_a_dropped_setting() {
 }
 
 #[test]
+fn adopt_does_not_repeat_a_quota_that_was_raised_by_hand() {
+    for (has, is_repeated) in [("4GiB", true), ("8GiB", false)] {
+        let quota = json!({ "ETCD_QUOTA_BACKEND_BYTES": "4294967296" });
+        let mut recording = synced(THREE, &quota, &quota).recording;
+        recording.live.members[1].quota = Some(has.parse().unwrap());
+        recording.live.observed_at = "2026-11-24T11:55:47Z".into();
+        recording.live.format_version = etcdplan::json::FORMAT_VERSION.into();
+        let desk = tempfile::tempdir().unwrap();
+        std::fs::write(desk.path().join("live.json"), recording.to_json()).unwrap();
+        let told = crate::sessions::run(desk.path(), "etcdplan adopt --live live.json");
+        let has = ["syncSettings: true", "4294967296", "W0603"].map(|words| told.contains(words));
+        assert_eq!(has, [is_repeated, is_repeated, !is_repeated], "{told}");
+    }
+}
+
+#[test]
 fn an_unreadable_record_blocks_no_repair() {
     let findings = |live: &str| {
         let mut inputs = synced(live, &json!(null), &json!({}));

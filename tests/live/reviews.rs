@@ -132,11 +132,12 @@ fn a_new_users_edit_of_a_setting_is_a_change() {
     }
 
     // A file that is adopted later repeats the record. If it cannot, it does not compare.
-    for (env, is_repeated) in [("ETCD_SNAPSHOT_COUNT: 5000", true), ("S3_PASSWORD: hunter2", false)]
+    for (env, is_repeated) in
+        [("ETCD_SNAPSHOT_COUNT: 5000, GOGC: 50", true), ("S3_PASSWORD: hunter2", false)]
     {
         set("sandbox/topology.yaml", env);
         desk.run("apply -f sandbox/edited.yaml --allow-outage --yes", 0);
-        adopt();
+        assert_eq!(adopt().contains("W0603"), !is_repeated);
         plan("adopted.yaml", 0);
         let file = fs::read_to_string(desk.folder.path().join("adopted.yaml")).unwrap();
         assert_eq!(

@@ -54,8 +54,11 @@ fn a_cluster_is_adopted() {
     let endpoint = format!("https://{}:2379", address(1));
     let (file, _) = etcdplan(&["adopt", "--name", "bed", "--endpoints", &endpoint], 0);
     let driver = "driver: { kind: ssh, ssh: { configFile: ssh/config } }";
-    fs::write(topology(), format!("{file}{driver}\npolicy: {{ allowEvenVoters: true }}\n"))
-        .unwrap();
+    fs::write(
+        topology(),
+        format!("{file}{driver}\n").replace("policy:\n", "policy:\n  allowEvenVoters: true\n"),
+    )
+    .unwrap();
     assert!(apply(0).contains("No changes."));
 }
 
@@ -143,7 +146,7 @@ fn a_member_is_removed() {
     let entry = file.find("  - name: h5").unwrap();
     let end = file[entry..].find("\n  - ").or_else(|| file[entry..].find("\ndriver")).unwrap();
     let file = format!("{}{}", &file[..entry], &file[entry + end + 1..]);
-    fs::write(topology(), file.replace("policy: {", "policy: { wipeRemoved: true,")).unwrap();
+    fs::write(topology(), file.replace("policy:\n", "policy:\n  wipeRemoved: true\n")).unwrap();
     apply(0);
     let state = "systemctl is-active etcd; systemctl is-enabled etcd; ls /var/lib/etcd/default";
     assert_eq!(run(5, &format!("{state}; true")), "inactive\ndisabled\n");

@@ -2,9 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::config::Key;
+use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::hosts::{HostFacts, Hosts};
 use crate::evidence::secret::{WITHHELD, is_secret};
 use crate::topology::identity;
 
@@ -18,24 +22,29 @@ pub(super) struct RecordedSettings {
 }
 
 impl RecordedSettings {
-    /// `None`: the file cannot repeat the record, which has a secret or an unknown value. Others can write the record, so
-    /// a variable that is not etcd's own is not copied either.
-    pub(super) fn new(record: &GivenSettings, live: &Observation) -> Option<Self> {
+    /// The file cannot repeat a secret or an unknown value. Others can write the record, so only the variables of etcd
+    /// and of Go are copied from it.
+    pub(super) fn new(
+        record: &GivenSettings,
+        live: &Observation,
+        hosts: &Hosts,
+    ) -> Result<Self, Finding> {
         let mut own = BTreeMap::new();
         for member in &live.members {
             let variables: &mut Variables = own.entry(member.id).or_default();
             for (key, value) in record.0.get(&member.id).into_iter().flatten() {
-                let (name, value) = (key.as_str(), value.as_ref()?);
-                if value.is_empty() || identity(name).is_some() {
+                let name = key.as_str();
+                if value.as_deref() == Some("") || identity(name).is_some() {
                     continue;
                 }
-                if !key.is_known()
-                    || value == WITHHELD
-                    || is_secret(name, value)
-                    || value.contains("${")
-                {
-                    return None;
-                }
+                let is_of_go =
+                    name.starts_with("GO") && name.bytes().all(|it| it.is_ascii_uppercase());
+                let is_plain = |value: &&String| {
+                    *value != WITHHELD && !is_secret(name, value) && !value.contains("${")
+                };
+                let value = value.as_ref().filter(is_plain).filter(|_| key.is_known() || is_of_go);
+                let value = value.filter(|value| !was_edited(key, value, member, hosts));
+                let value = value.ok_or_else(|| not_repeated(name))?;
                 variables.insert((name.to_owned(), value.clone()));
             }
         }
@@ -43,6 +52,24 @@ impl RecordedSettings {
         for variables in own.values_mut() {
             *variables = &*variables - &shared;
         }
-        Some(Self { shared, own })
+        Ok(Self { shared, own })
     }
+}
+
+/// The recorded value must not undo what somebody has since set on the host.
+fn was_edited(key: &Key, recorded: &str, member: &LiveMember, hosts: &Hosts) -> bool {
+    let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+    let on_host = facts.and_then(HostFacts::settings).filter(|_| key.is_known());
+    let quota = member.quota.filter(|_| key.as_str() == QUOTA && recorded != "0");
+    on_host.is_some_and(|values| !key.is_same(values.get(key).map(String::as_str), Some(recorded)))
+        || quota.is_some_and(|quota| quota.0.to_string() != recorded)
+}
+
+fn not_repeated(name: &str) -> Finding {
+    Finding::warning(
+        "W0603",
+        "the file lacks `policy.syncSettings`, so plans will not show a changed setting",
+    )
+    .detail(format!("an earlier apply has set `{name}`, and `adopt` cannot copy its value"))
+    .detail("with that policy, a plan would remove each recorded setting that the file lacks")
 }

@@ -192,9 +192,9 @@ impl Judge {
             }
         };
         let short_form = match alternative {
-            Alternative::LeadershipIsMoved => "a possible move of leadership",
-            Alternative::AFailedMoveIsUndone => "the undoing of a failed copy",
-            Alternative::DataIsRenamedInsteadOfWiped => "a possible renaming",
+            Alternative::LeadershipIsMoved => "may move leadership",
+            Alternative::AFailedMoveIsUndone => "undoes a failed copy",
+            Alternative::DataIsRenamedInsteadOfWiped => "may only rename the data",
         };
         // An effect stands in a row without a number, below its step.
         let (mut numbers, mut above) = (Vec::new(), None);
