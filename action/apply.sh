@@ -51,6 +51,10 @@ apply_merge() {
     has_news=yes
   done
   has_health=yes
+  # The record has no place for an unseen cluster that the comment lacks. Without a review, this attempt changes nothing.
+  for file in "${unreviewed[@]}"; do
+    [[ -z ${unseen[$file]:-} || -n ${reviewed[$file]+listed} || $earlier_marker = *" down="* ]] || has_health=
+  done
   if [[ -n $has_news && ${#unreviewed[@]} = 0 ]]; then mark_merge; fi
   if [ ${#unreviewed[@]} != 0 ]; then
     conclude 4 "Nothing was applied" \
