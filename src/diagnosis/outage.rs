@@ -108,7 +108,16 @@ impl<'a> Outage<'a> {
         let mut places: Vec<_> =
             evidence.reports.iter().map(|report| Place::new(report, topology, live)).collect();
         places.sort_by_key(|place| (place.name.len(), place.name.clone()));
-        let members = places.iter().filter_map(|place| place.member.clone()).collect();
+        // A member may have ended since the cluster was observed, and then refuses the connections of its peers.
+        let as_it_is = |place: &Place<'_>| {
+            let member = place.member.clone()?;
+            let has_ended = member.health == Health::Healthy
+                && place.seen.is_some_and(|(facts, last)| {
+                    last.state.has_ended() && facts.process.is_none() && !facts.data.is_guess
+                });
+            Some(if has_ended { LiveMember { health: Health::Dead, ..member } } else { member })
+        };
+        let members = places.iter().filter_map(as_it_is).collect();
         Self { topology, live, cluster, is_contested, places, members }
     }
 

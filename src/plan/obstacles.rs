@@ -29,7 +29,7 @@ pub(crate) use cause::Cause;
 pub(crate) use container::compose_would_start;
 pub(crate) use disks::{WAL_KIB, block_stop};
 pub(crate) use network::occupies_port;
-pub(crate) use settings::{changes_warning, forced, unlike_its_peer, would_not_join};
+pub(crate) use settings::{changes_warning, forced, has_urls, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
 pub(crate) use trust::{Peer, peers_accept};
 
@@ -84,6 +84,7 @@ const PREREQUISITES: &[Check] = &[
     (Cause::Program, program::exists),
     (Cause::Supervisor, supervisor::can_start),
     (Cause::Unsupported, settings::are_understood),
+    (Cause::Settings, settings::are_not_lost),
 ];
 
 const BOOT: &[Check] = &[
@@ -148,7 +149,9 @@ pub(crate) fn obstacles(start: &Start<'_>) -> Vec<Obstacle> {
         found.extend(start.run(INSTALLATION));
         found.extend(start.run(READINESS));
     }
-    [of_boot, found].concat()
+    // If all settings are lost, that is said first.
+    if settings::are_not_lost(start).is_empty() { [of_boot, found] } else { [found, of_boot] }
+        .concat()
 }
 
 impl Start<'_> {

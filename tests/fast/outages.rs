@@ -68,7 +68,7 @@ fn only_a_majority_without_data_leads_to_a_recovery() {
     let mut evidence = mixed("debian.all-stopped", 2, "debian.deleted-data");
     evidence["evidence"]["reports"][2]["lastStart"]["isDatabaseDamaged"] = true.into();
     let told = problems(&evidence);
-    assert!(told.contains("`etcdplan recover -f FILE`"), "{told}");
+    assert!(told.contains("`etcdplan recover -f FILE --lost h2`"), "{told}");
     assert!(!told.contains("--restart") && !told.contains("--replace"), "{told}");
 }
 
@@ -83,4 +83,36 @@ fn a_member_whose_peers_have_another_cluster_id_is_never_started() {
     let told = problems(&evidence);
     assert!(told.contains("h2 belongs to another cluster, and must stay down"), "{told}");
     assert!(!told.contains("--restart h2"), "{told}");
+}
+
+#[test]
+fn a_host_with_another_address_is_not_told_to_listen_there() {
+    let mut evidence = recorded("debian.stopped");
+    evidence["evidence"]["reports"][1]["facts"]["machine"]["addresses"] =
+        json!({ "eth0": ["10.77.0.22"] });
+    let told = problems(&evidence);
+    assert!(told.contains("its old address back") && !told.contains("listenPeerURLs"), "{told}");
+}
+
+#[test]
+fn a_running_member_without_its_data_is_not_told_to_free_its_ports() {
+    let mut evidence = recorded("debian.stopped");
+    let facts = &mut evidence["evidence"]["reports"][0]["facts"];
+    (facts["process"], facts["data"]["owner"]) = (Value::Null, Value::Null);
+    facts["data"]["state"] = "empty".into();
+    let told = problems(&evidence);
+    assert!(told.contains("`--replace h1`") && !told.contains("listens on port"), "{told}");
+}
+
+#[test]
+fn a_client_port_is_closed_only_if_others_are_open() {
+    for (other, is_told) in [("connected", true), ("timed out", false)] {
+        let mut evidence = recorded("debian.stopped");
+        let reports = &mut evidence["evidence"]["reports"];
+        reports[0]["facts"]["readiness"]["reach"]["10.77.0.13:2379"] =
+            json!({ "failed": "timed out" });
+        let how = if is_told { json!(other) } else { json!({ "failed": other }) };
+        reports[2]["facts"]["readiness"]["reach"]["10.77.0.11:2379"] = how;
+        assert_eq!(problems(&evidence).contains("W0733: h3 runs"), is_told);
+    }
 }

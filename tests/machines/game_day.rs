@@ -38,6 +38,17 @@ const ON_A_UNIT: &[Incident] = &[
     on_h2("stopped", "stopped", "systemctl stop etcd", ""),
     on_h2("typo", "settings", "echo ETCD_QUOTA_BACKEND_BYTES=8GB >>$FILE; restart", RESTORE_SETTINGS),
     on_h2("unknown-flag", "settings", "echo DAEMON_ARGS=--snapshot-cuont=5 >>$FILE; restart", RESTORE_SETTINGS),
+    on_h2("no-settings", "settings", "rm $FILE; restart", "cp /root/settings $FILE; restart"),
+    on_h2("masked", "supervisor", "ln -sf /lib/systemd/system/etcd.service /etc/systemd/system/etcd2.service; systemctl mask --now etcd", "rm /etc/systemd/system/etcd2.service"),
+    on_h2("broken-unit", "supervisor", "systemctl stop etcd; drop_in ExecStart=/usr/bin/etcd", "drop_in"),
+    on_h2("no-environment-file", "supervisor", "drop_in EnvironmentFile=/etc/etcd/more.env; restart", "drop_in"),
+    on_h2(
+        "no-inodes",
+        "fullDisk",
+        "systemctl stop etcd; mv $DATA /root/data; mkdir $DATA; mount -t tmpfs -o size=400m,nr_inodes=40,mode=700,uid=etcd disk $DATA
+         mv /root/data/member $DATA; rmdir /root/data; for n in $(seq 40); do touch $DATA/$n || break; done",
+        "mv $DATA/member /root; umount $DATA; chown etcd $DATA; chmod 700 $DATA; mv /root/member $DATA",
+    ),
     on_h2("no-program", "program", "mv /usr/bin/etcd /root; restart", "mv /root/etcd /usr/bin"),
     on_h2("owned-by-root", "rights", "systemctl stop etcd; chown -R root: /var/lib/etcd; chmod 700 /var/lib/etcd; restart", ""),
     on_h2(
@@ -250,6 +261,12 @@ fn play(layout: &Layout, incident: &Incident) -> Vec<String> {
 
 /// The flag makes these problems, and `status` keeps its exit code.
 fn a_running_member_would_not_come_back(layout: &Layout) {
+    run(
+        2,
+        "ip rule add from 10.77.0.12 to 10.77.0.11 sport 2379 blackhole; ip rule add from 10.77.0.12 to 10.77.0.13 sport 2379 blackhole",
+    );
+    assert!(doctor("--hosts")["findings"].to_string().contains("h2 runs, but a firewall"));
+    run(2, "ip rule del sport 2379; ip rule del sport 2379");
     run(3, &format!("echo ETCD_QUOTA_BACKEND_BYTES=8GB >>{}", layout.file));
     run(1, "systemctl disable etcd");
     let checkup = doctor("--hosts");
@@ -283,7 +300,7 @@ fn doctor(flags: &str) -> Value {
 fn codes_about_hosts(findings: &Value) -> Vec<&str> {
     let codes =
         findings.as_array().unwrap().iter().map(|finding| finding["code"].as_str().unwrap());
-    codes.filter(|code| ["W0305", "W0510", "W0520", "W0732"].contains(code)).collect()
+    codes.filter(|code| ["W0305", "W0510", "W0520", "W0732", "W0733"].contains(code)).collect()
 }
 
 fn record(layout: &Layout, name: &str, checkup: &Value) {

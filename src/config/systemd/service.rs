@@ -35,6 +35,8 @@ pub(crate) struct Service {
     pub may_run_etcd: bool,
     /// The absolute paths in the unit, its environment and its wrapper script, for a cautious search.
     pub named_paths: Vec<String>,
+    /// The first environment file that is required, and does not exist.
+    pub missing_file: Option<String>,
     /// The file from which podman generates the unit.
     pub quadlet: Option<String>,
     /// The program and its settings.
@@ -84,12 +86,17 @@ impl Service {
         let programs = commands.iter().filter_map(|line| program_of(line, &directory, &disk).1);
         let programs: Vec<File> = programs.collect();
         let sandbox = Sandbox::read(&unit);
+        // Another unit may write a file in `/run` before this one starts.
+        let mut required = environment.files.iter().filter(|named| named.is_required);
+        let missing =
+            required.find(|named| named.found.is_none() && !named.path.starts_with("/run/"));
         Some(Self {
             files: unit.files.iter().map(|file| file.path.clone()).collect(),
             user: unit.value("User").filter(|_| sandbox.dynamic_user.is_none()),
             group: unit.value("Group"),
             groups: unit.words("SupplementaryGroups"),
             may_run_etcd,
+            missing_file: missing.map(|named| named.path.clone()),
             named_paths: named_paths(&unit, &environment, &programs, etcd.as_ref().ok()),
             working_directory: inner_directory.unwrap_or(directory),
             sandbox: if is_container { Sandbox::default() } else { sandbox },

@@ -13,7 +13,7 @@ use crate::evidence::hosts::{
 };
 use crate::plan::job::Job;
 use crate::plan::obstacles::{
-    Cause, Obstacle, Occasion, Peer, Start, obstacles, occupies_port, peers_accept,
+    Cause, Obstacle, Occasion, Peer, Start, has_urls, obstacles, occupies_port, peers_accept,
 };
 use crate::topology::Topology;
 
@@ -109,6 +109,7 @@ impl MemberOnHost<'_> {
         });
         if let Some(mut finding) =
             distrust.collect::<Option<Vec<_>>>().and_then(|mut all| all.pop())
+            && self.has_settings()
         {
             finding.help =
                 vec!["give it a certificate and a CA file that fit those of its peers".into()];
@@ -123,6 +124,11 @@ impl MemberOnHost<'_> {
             found.insert(0, Obstacle { cause: Cause::DamagedData, finding });
         }
         found
+    }
+
+    /// If not, they are lost or unknown, and their absence proves nothing about certificates.
+    fn has_settings(&self) -> bool {
+        self.facts.settings().is_some_and(|values| has_urls(&values))
     }
 
     /// What keeps a member that is down from starting.
@@ -243,6 +249,9 @@ impl MemberOnHost<'_> {
         let mut found = self.obstacles(Occasion::AsItIs);
         found.retain(Obstacle::is_certain);
         let mut with = |cause| Some(found.extract_if(.., |it| it.cause == cause).next()?.into());
+        if !self.has_settings() && self.facts.running().is_some_and(|values| !has_urls(values)) {
+            return with(Cause::Settings);
+        }
         with(Cause::Certificates)
             .or_else(|| with(Cause::Network))
             .or_else(|| self.of_listeners())

@@ -118,7 +118,14 @@ impl Outage<'_> {
             let flags = faults.flat_map(|(place, _)| [flag, &place.name]);
             format!("`etcdplan apply -f FILE {}`", shell_words::join(flags))
         };
-        let recover = "`etcdplan recover -f FILE`";
+        let is_lost = |(_, fault): &&(&Place<'_>, Fault)| {
+            fault.cause == Cause::MissingData && fault.repair.is_none()
+        };
+        let lost = all.iter().filter(is_lost).flat_map(|(place, _)| ["--lost", &place.name]);
+        let recover = format!(
+            "`{}`",
+            format!("etcdplan recover -f FILE {}", shell_words::join(lost)).trim_end()
+        );
         let once = if self.has_quorum() { "" } else { " once the quorum is back" };
         Some(match remedy {
             _ if place.member.as_ref().is_some_and(|member| member.name.is_none()) => {

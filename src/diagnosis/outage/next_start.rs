@@ -6,7 +6,7 @@ use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::diagnosis::listed;
-use crate::evidence::hosts::unchecked;
+use crate::evidence::hosts::{Reach, unchecked};
 use crate::plan::obstacles::{Cause, Obstacle, Occasion, WAL_KIB};
 
 /// On a large disk, this is room enough: etcd advises against larger databases.
@@ -35,6 +35,7 @@ impl Outage<'_> {
                 }
             }
             full.extend(lacking.map(|line| (&place.name, line)));
+            findings.extend(self.closed_client_port(place));
         }
         while let Some(cause) = certain.first().map(|(_, obstacle)| obstacle.cause) {
             let mut alike: Vec<_> =
@@ -56,6 +57,31 @@ impl Outage<'_> {
             findings.push(finding);
         }
         findings
+    }
+
+    /// A tunnel ends on the member's own host, and so passes no firewall. One that shuts all peers out is on purpose.
+    fn closed_client_port(&self, place: &Place<'_>) -> Option<Finding> {
+        let attempts = |to: &Place<'_>| -> Vec<&Reach> {
+            let url = to.member.as_ref().and_then(|member| member.client_urls.first());
+            let hosts = self.places.iter().filter_map(|from| Some(&from.seen?.0.readiness.reach));
+            hosts.filter_map(|reach| reach.get(url?.authority())).collect()
+        };
+        let is_open = |to: &Place<'_>| attempts(to).contains(&&Reach::Connected);
+        let how = *attempts(place)
+            .first()
+            .filter(|_| !is_open(place) && self.places.iter().any(is_open))?;
+        let to = place.member.as_ref()?.client_urls.first()?.authority();
+        let message =
+            format!("{} runs, but a firewall or the network may keep its clients out", place.name);
+        Finding::error("W0733", message)
+            .detail(format!(
+                "its peers cannot connect to `{to}` ({how}), although they reach other client ports"
+            ))
+            .help(format!(
+                "check the firewalls between the hosts: `nc -vz {}`",
+                to.replace(':', " ")
+            ))
+            .into()
     }
 }
 

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::json::is_default;
+
 /// The file system that a path is on, or would be made on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -19,6 +21,8 @@ pub(crate) struct FileSystem {
     /// The room that root has besides.
     #[serde(rename = "reservedKiB")]
     pub reserved_kib: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacks_inodes: bool,
     /// Whether even root cannot write there.
     pub is_read_only: bool,
 }

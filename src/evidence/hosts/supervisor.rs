@@ -29,6 +29,12 @@ pub(crate) enum Supervisor {
 pub(crate) struct Unit {
     pub name: String,
     pub is_masked: bool,
+    /// Whether systemd has refused to load it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_rejected: bool,
+    /// An environment file that it requires, and that does not exist.
+    #[serde(skip_serializing_if = "is_default")]
+    pub missing_file: Option<String>,
     /// The user that runs etcd. With a dynamic user, root stands in as the owner of new files.
     pub user: String,
     pub working_directory: String,

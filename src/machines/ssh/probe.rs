@@ -96,8 +96,13 @@ async fn probe_all(
     }
     let inventories =
         join_all(targets.iter().map(|(host, targets)| read(ssh, host, targets))).await;
-    let mut first_round =
-        FirstRound { topology, live, hosts: Hosts::default(), inheritable: BTreeMap::new() };
+    let mut first_round = FirstRound {
+        topology,
+        live,
+        tries_clients: reads_last_starts,
+        hosts: Hosts::default(),
+        inheritable: BTreeMap::new(),
+    };
     for (targets, inventory) in targets.values().zip(&inventories) {
         if let Ok(inventory) = inventory {
             first_round.add(inventory, targets);
@@ -191,6 +196,8 @@ async fn read<'a>(
 struct FirstRound<'a> {
     topology: &'a Topology,
     live: &'a Observation,
+    /// Whether each host also connects to the client ports of the others.
+    tries_clients: bool,
     hosts: Hosts,
     /// The file of each pod and compose service, by host and supervisor.
     inheritable: BTreeMap<(String, String), Template>,
@@ -298,13 +305,20 @@ impl FirstRound<'_> {
         let entries = self.topology.members.iter().filter(|entry| !is_down(entry));
         let urls =
             running.map(|member| &member.peer_urls).chain(entries.map(|entry| &entry.peer_urls));
+        let serving = self.live.members.iter().filter(|member| {
+            self.tries_clients
+                && member.health == Health::Healthy
+                && target.member.as_ref() != Some(member)
+        });
+        let clients = serving.filter_map(|member| member.client_urls.first());
+        let clients = clients.filter(|url| !url.is_localhost() && !url.is_socket());
         let own = target
             .entry
             .iter()
             .map(|entry| &entry.peer_urls)
             .chain(target.member.iter().map(|member| &member.peer_urls));
         let own: Vec<_> = own.flatten().collect();
-        urls.flatten().filter(|url| !own.contains(url)).map(Url::authority).collect()
+        urls.flatten().filter(|url| !own.contains(url)).chain(clients).map(Url::authority).collect()
     }
 }
 

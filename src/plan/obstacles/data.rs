@@ -124,6 +124,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             start
                 .refusal(format!("{member} runs, and `{path}` does not have its data"))
                 .help("set the path of the member's data: `host.dataDir`")
+                .help(format!("if its data is lost, replace it: `--replace {member}`"))
                 .into()
         }
         state if job.is_new() => start

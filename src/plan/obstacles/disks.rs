@@ -39,6 +39,9 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
         |(free, needed, purpose)| {
             let free = free.filter(|free| *free < needed)?;
             let problem = match free / 1024 {
+                0 if disk(&data.path).is_some_and(|own| own.lacks_inodes) => {
+                    format!("the disk of `{}` is full: it has no free inode", data.path)
+                }
                 0 if purpose.is_empty() => format!("the disk of `{}` is full", data.path),
                 free => format!("{free} MiB are free{purpose}, {} are needed", needed / 1024),
             };

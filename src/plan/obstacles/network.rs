@@ -6,15 +6,20 @@ use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls, canonical_host};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
-use crate::evidence::hosts::{Listener, Reach, Supervisor, covers};
+use crate::evidence::hosts::{DataState, Listener, Reach, Supervisor, covers};
 use crate::plan::host_names::listens_everywhere;
 use crate::plan::host_settings::{LISTENERS, urls};
-use crate::plan::obstacles::Start;
+use crate::plan::obstacles::{Occasion, Start};
 use crate::topology::MemberSpec;
 
 pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
     let (facts, mut reported, mut findings) = (start.facts, BTreeSet::new(), Vec::new());
     let apart = facts.supervisor.container().filter(|container| !container.has_host_network);
+    // A process is found by its database, which somebody may have deleted. Its ports are still its own.
+    let runs_unseen = facts.process.is_none()
+        && facts.data.state == DataState::Empty
+        && !start.job.is_new()
+        && start.job.live.iter().any(|live| live.health == Health::Healthy);
     // If the stored settings were not understood, etcd may run in a container with its own network. The
     // addresses and ports of the host then prove nothing.
     for key in LISTENERS.iter().filter(|_| facts.stored.is_some()) {
@@ -22,10 +27,19 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
             if apart.is_none() && !facts.machine.has_address(url.host()) {
                 let problem = format!("`{key}` has `{url}`, which is not an address of this host");
                 let help = "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`";
+                let mut advertised = start.job.live.iter().flat_map(|live| &live.peer_urls);
+                let help = if start.occasion != Occasion::AsPlanned
+                    && advertised.any(|it| it.host() == url.host())
+                {
+                    "give the host its old address back, or write the member's new URLs into the topology file"
+                } else {
+                    help
+                };
                 findings.push(start.refusal(problem).help(help));
             }
             let others = facts.readiness.listeners.iter().filter(|listener| {
                 !facts.is_own(listener)
+                    && !runs_unseen
                     && apart
                         .is_none_or(|container| container.published_ports.contains(&listener.port))
             });

@@ -1,6 +1,7 @@
 //! Whether a member's settings can be read and written, and whether etcd starts with them.
 
 use crate::base::finding::Finding;
+use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Mistake, NotUnderstood, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, SettingChange};
 use crate::evidence::secret;
@@ -35,6 +36,32 @@ pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
     Finding::warning("W0514", format!("the settings of {member} on `{host}` were not checked"))
         .detail(format!("`{}`: {}", why.file, why.why))
         .details(lacking.map(|(key, value)| format!("it needs `{key}={value}`")))
+        .into()
+}
+
+/// Whether anything says where etcd listens. By default it listens only on localhost.
+pub(crate) fn has_urls(values: &Values) -> bool {
+    LISTENERS.iter().chain([&Key::ADVERTISE_CLIENT_URLS]).any(|key| values.contains_key(key))
+}
+
+/// A unit starts without an optional environment file. A step would write the settings again.
+pub(super) fn are_not_lost(start: &Start<'_>) -> Vec<Finding> {
+    let is_remote = |live: &LiveMember| {
+        live.client_urls.iter().any(|url| !url.is_localhost() && !url.is_socket())
+    };
+    let stored = start.facts.stored.as_ref().filter(|stored| {
+        start.occasion != Occasion::AsPlanned
+            && !has_urls(&stored.values())
+            && start.job.live.iter().any(is_remote)
+    });
+    let Some(file) = stored.map(|stored| &stored.place_of(&Key::ADVERTISE_CLIENT_URLS, None).file)
+    else {
+        return Vec::new();
+    };
+    start
+        .refusal(format!("`{file}` is missing, or has lost the settings of {}", start.job.member))
+        .detail("no setting has a URL, so etcd listens only on localhost")
+        .help("restore that file, or copy a peer's and give it this member's name and addresses")
         .into()
 }
 

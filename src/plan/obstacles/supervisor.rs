@@ -5,7 +5,7 @@ use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
 use crate::plan::job::Job;
-use crate::plan::obstacles::{Start, container};
+use crate::plan::obstacles::{Occasion, Start, container};
 use crate::plan::purpose::Purpose;
 use crate::topology::DriverKind;
 
@@ -60,6 +60,19 @@ fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
     if unit.is_masked {
         let help = format!("on that host: `sudo systemctl unmask {name}`");
         return Some(start.refusal(format!("`{name}` is masked")).help(help));
+    }
+    // A step reloads the unit, and may write the missing file.
+    let is_planned = start.occasion == Occasion::AsPlanned;
+    if unit.is_rejected && (start.occasion == Occasion::AsItIs || start.facts.stored.is_none()) {
+        let why = start.facts.not_understood.iter().map(|it| format!("`{}`: {}", it.file, it.why));
+        let help = "correct the unit, and reload it on that host: `sudo systemctl daemon-reload`";
+        return Some(
+            start.refusal(format!("systemd rejects a setting of `{name}`")).details(why).help(help),
+        );
+    }
+    if let Some(file) = unit.missing_file.as_ref().filter(|_| !is_planned) {
+        let problem = format!("`{name}` needs the environment file `{file}`, which is missing");
+        return Some(start.refusal(problem).help("restore that file, or take it out of the unit"));
     }
     start.facts.readiness.lacks_account.then(|| {
         let problem = format!("the user `{}` or a group of `{name}` does not exist", unit.user);

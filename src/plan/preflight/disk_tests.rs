@@ -10,6 +10,7 @@ fn disk(bed: &mut Bed, host: usize, path: &str, free: u64, is_read_only: bool) {
         device: 1,
         free_kib: Some(free),
         reserved_kib: 0,
+        lacks_inodes: false,
         is_read_only,
     };
     bed.host(host).readiness.file_systems.insert(path.into(), found);

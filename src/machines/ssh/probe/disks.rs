@@ -35,15 +35,15 @@ pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
             return None;
         };
         // btrfs has no fixed number of inodes.
-        let kib = |count: u64| {
-            if inodes > 0 && free_inodes == 0 { 0 } else { count.saturating_mul(block) / 1024 }
-        };
+        let lacks_inodes = inodes > 0 && free_inodes == 0;
+        let kib = |count: u64| if lacks_inodes { 0 } else { count.saturating_mul(block) / 1024 };
         let found = FileSystem {
             mount_point: record.get("point")?.to_owned(),
             device: record.get("device")?.parse().ok()?,
             free_kib: (blocks > 0).then(|| kib(available)),
             size_kib: Some(blocks.saturating_mul(block) / 1024),
             reserved_kib: kib(free.saturating_sub(available)).saturating_sub(WITHHELD_KIB),
+            lacks_inodes,
             is_read_only: record.get("read-only").is_some(),
         };
         Some((record.get("path")?.to_owned(), found))

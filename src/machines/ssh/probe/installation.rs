@@ -203,6 +203,18 @@ impl Installation {
         }
     }
 
+    /// Whether it is a link to the file of a masked unit. Debian's `etcd2.service` stays when `etcd.service` is masked.
+    pub(super) fn is_alias_of_masked(&self, units: &[UnitState], files: &Files) -> bool {
+        let Self::Unit { state, service: Some(service), .. } = self else { return false };
+        let file = service.files.first().and_then(|path| files.get(path));
+        let target = file.as_ref().and_then(|file| file.real_path.rsplit('/').next());
+        let is_target =
+            |unit: &UnitState| unit.names.iter().any(|name| Some(name.as_str()) == target);
+        state.main_pid.is_none_or(|pid| pid == 0)
+            && !is_target(state)
+            && units.iter().any(|unit| unit.is_masked && is_target(unit))
+    }
+
     fn is_quadlet(&self) -> bool {
         matches!(self, Self::Unit { service: Some(service), .. } if service.quadlet.is_some())
     }
@@ -214,6 +226,8 @@ impl Installation {
             Self::Unit { state, service, lacks_program, container } => Supervisor::Unit(Unit {
                 name: self.name().to_owned(),
                 is_masked: (state.is_masked && !self.is_quadlet()) || service.is_none(),
+                is_rejected: state.is_rejected,
+                missing_file: service.as_ref().and_then(|service| service.missing_file.clone()),
                 is_quadlet: self.is_quadlet(),
                 container: container.as_ref().map(|container| container.facts.clone().into()),
                 user: service

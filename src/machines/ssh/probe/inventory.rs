@@ -212,7 +212,8 @@ impl<'a> Inventory<'a> {
                 .units
                 .iter()
                 .filter_map(|unit| Installation::unit(unit, &self.manager, &self.files));
-            let mut installations: Vec<_> = units.collect();
+            let mut installations: Vec<_> =
+                units.filter(|unit| !unit.is_alias_of_masked(&self.units, &self.files)).collect();
             installations.extend(kubelet::pods(&self.kubelets, &self.templates, &self.files));
             let inherited: Vec<_> =
                 self.templates.iter().filter_map(Template::compose).cloned().collect();

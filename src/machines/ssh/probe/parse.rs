@@ -32,6 +32,7 @@ pub(super) struct UnitState {
     /// The name of the unit, followed by its aliases.
     pub names: Vec<String>,
     pub is_masked: bool,
+    pub is_rejected: bool,
     /// Whether it runs, waits for its restart, or starts at boot.
     pub is_in_use: bool,
     pub main_pid: Option<u32>,
@@ -99,6 +100,7 @@ pub(super) fn units(answer: &Answer) -> Vec<UnitState> {
         let state = UnitState {
             names: [get("Id")].into_iter().chain(aliases).map(str::to_owned).collect(),
             is_masked: get("LoadState") == "masked",
+            is_rejected: ["bad-setting", "error"].contains(&get("LoadState")),
             is_in_use: (is_wanted && get("LoadState") != "masked")
                 || get("UnitFileState").starts_with("enabled")
                 || !["inactive", "failed"].contains(&get("ActiveState")),
