@@ -23,7 +23,7 @@ const CLIENT_CHANGES: &[ClientChange] = &[
         since: WITH_GUARDED_CALLS,
         can_concern: |_, features| features.authentication != Some(false),
         what: "with authentication, they must log in to list members and renew leases",
-        who: "Patroni does not log in for that before 3.3.9, 4.0.8 and 4.1.1, and then demotes its primary",
+        who: "Patroni before 3.3.9, 4.0.8 and 4.1.1 does not, so it cannot start, and can demote its primary",
         help: "upgrade Patroni and similar clients before etcd",
         source: "etcd change logs of 3.4.42, 3.5.28 and 3.6.9 (CVE-2026-33413)",
     },

@@ -47,6 +47,11 @@ pub(crate) fn adopt_with(ssh_config: &Path) {
     let mut command = command(&line);
     with_certificates(command.arg("--ssh-config").arg(ssh_config));
     Run::spawn(&line, command).finish().expect(0);
+    // The files of earlier releases lack the policy. `settings` and the stories through a jump host have it.
+    let file = fs::read_to_string(desk().join(TOPOLOGY)).unwrap();
+    assert!(file.contains("syncSettings: true"), "{file}");
+    fs::write(desk().join(TOPOLOGY), file.replace("syncSettings: true", "syncSettings: false"))
+        .unwrap();
 }
 
 /// Puts the operator on a network that reaches only h5, without a topology file.

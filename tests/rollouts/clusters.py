@@ -109,7 +109,11 @@ def plan_one(clusters: dict[str, Cluster], checkout: Path, arguments: list[str])
 
 def result(cluster: Cluster, change: str | None, expected: str, outcome: str, code: int) -> str:
     """The fields of `apply --format json` that the scripts read."""
-    health = {"takesWrites": not cluster.has_alarm, "alarms": ["NOSPACE"] * cluster.has_alarm, "members": cluster.members()}
+    health = {
+        "takesWrites": not cluster.has_alarm,
+        "alarms": ["NOSPACE"] * cluster.has_alarm,
+        "members": cluster.members(),
+    }
     steps = [{"title": "restart a"}]
     return json.dumps(
         {

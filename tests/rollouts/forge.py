@@ -55,12 +55,19 @@ class Forge:
 
     def commit(self, branch: str, files: Files, parents: list[str]) -> str:
         self.now()
-        lines = [f"commit refs/heads/{branch}", "mark :1", f"committer a <a@example.invalid> {self.seconds} +0000", "data 0"]
+        lines = [
+            f"commit refs/heads/{branch}",
+            "mark :1",
+            f"committer a <a@example.invalid> {self.seconds} +0000",
+            "data 0",
+        ]
         lines += [f"{kind} {parent}" for kind, parent in zip(["from", "merge"], parents, strict=False)]
         lines += [f"M 644 inline {file_of(name)}\ndata {len(text)}\n{text}" for name, text in files.items()]
         script = "\n".join([*lines, "", "get-mark :1", ""])
         command = ["git", "fast-import", "--quiet", "--force"]
-        return subprocess.run(command, cwd=self.folder, input=script, text=True, capture_output=True, check=True).stdout.strip()
+        return subprocess.run(
+            command, cwd=self.folder, input=script, text=True, capture_output=True, check=True
+        ).stdout.strip()
 
     def open(self, edits: Files) -> Request:
         number = len(self.requests) + 1
@@ -74,7 +81,10 @@ class Forge:
         return self.commit(f"trial-{request.number}", request.edits, [self.main, request.commit])
 
     def merge(self, request: Request, squashes: bool) -> None:
-        before, touched = self.main, [name for name in ORDER if request.edits.get(name, self.files[name]) != self.files[name]]
+        before, touched = (
+            self.main,
+            [name for name in ORDER if request.edits.get(name, self.files[name]) != self.files[name]],
+        )
         self.main = self.commit("main", request.edits, [before] if squashes else [before, request.commit])
         self.files |= request.edits
         reviews = [comment.body for comment in request.comments if f" commit={request.commit} " in comment.body]

@@ -53,9 +53,13 @@ class Runner:
         (folder / "bin").mkdir(parents=True)
         for program in "gh", "curl", "etcdplan":
             (folder / "bin" / program).symlink_to(HERE / "stand_in")
-        subprocess.run(["git", "clone", "--quiet", "--shared", "--template=", "--branch=main", origin, self.checkout], check=True)
+        subprocess.run(
+            ["git", "clone", "--quiet", "--shared", "--template=", "--branch=main", origin, self.checkout], check=True
+        )
 
-    def run(self, command: str, job: Job, request: Request, commit: str, run_id: int, answer: Answer) -> tuple[bool, str]:
+    def run(
+        self, command: str, job: Job, request: Request, commit: str, run_id: int, answer: Answer
+    ) -> tuple[bool, str]:
         """Returns whether the job is green, and its log."""
         subprocess.run(["git", "checkout", "--quiet", "--detach", commit], cwd=self.checkout, check=True)
         with socket.create_server(("127.0.0.1", 0)) as server, (self.folder / "log").open("w+") as log:
@@ -69,7 +73,9 @@ class Runner:
                 "ETCDPLAN_CI_TOKEN": "token",
             }
             script: list[str | Path] = [ACTION / "run", command]
-            process = subprocess.Popen(script, cwd=self.checkout, env=variables, stdout=log, stderr=log, process_group=0)
+            process = subprocess.Popen(
+                script, cwd=self.checkout, env=variables, stdout=log, stderr=log, process_group=0
+            )
             try:
                 serve(server, process, answer)
             except BaseException as error:

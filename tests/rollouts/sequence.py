@@ -62,7 +62,9 @@ class Sequence:
             self.apply_manually(name)
         run = self.random.choice(self.runs)
         self.start(run, is_calm=True)
-        assert run.green_jobs == len(self.apply_jobs), "a re-run fails although all clusters are well and match their files"
+        assert run.green_jobs == len(self.apply_jobs), (
+            "a re-run fails although all clusters are well and match their files"
+        )
         for request in self.forge.requests:
             if request.merge and request.number not in self.planned_late:
                 self.invariants.at_end(request)
@@ -144,7 +146,9 @@ class Sequence:
         self.planned_late.add(request.number)
         self.clusters[self.random.choice(ORDER)].value = -request.number
         runs: list[Run] = []
-        self.plan(request, self.random.choice(self.plan_jobs), lambda: runs.extend([] if runs else [self.merge(request)]))
+        self.plan(
+            request, self.random.choice(self.plan_jobs), lambda: runs.extend([] if runs else [self.merge(request)])
+        )
         self.start_or_drop(runs[0] if runs else self.merge(request))
 
     def merge(self, request: Request) -> Run:
@@ -180,7 +184,9 @@ class Sequence:
                 return
             mishap = None if is_calm or self.chance(0.85) else self.random.randrange(2, 16)
             is_green = self.apply(run.request, job, mishap)
-            self.tell("a job passes:" if is_green else "a job fails:", f"{job.clusters} of request {run.request.number}")
+            self.tell(
+                "a job passes:" if is_green else "a job fails:", f"{job.clusters} of request {run.request.number}"
+            )
             if not is_green:
                 return
             self.invariants.on_green(run.request, job)

@@ -38,6 +38,8 @@ const PATTERNS: &[(Cause, &[&str])] = &[
             "slice bounds out of range",
             "illegal wiretype",
             "illegal tag",
+            "failed: proto:",
+            "failed to read wal",
             "data inconsistency",
         ],
     ),

@@ -131,7 +131,12 @@ fn new_cluster(
         .on(&spec.name);
     let message = format!("the new cluster will have another id: {cluster}");
     let help = format!("after the recovery, set `cluster.id` in the file to `{cluster}`");
-    Beginning { restore, new_member, warning: Finding::warning("W0484", message).help(help) }
+    let warning = Finding::warning("W0484", message)
+        .detail(
+            "restart the clients that log in with a password: etcd may not answer their old tokens",
+        )
+        .help(help);
+    Beginning { restore, new_member, warning }
 }
 
 /// Drops the entries that cannot join now from the topology, since the cluster must not wait for them. Returns a
