@@ -108,11 +108,12 @@ fn a_running_member_without_its_data_is_not_told_to_free_its_ports() {
 fn a_client_port_is_closed_only_if_others_are_open() {
     for (other, is_told) in [("connected", true), ("timed out", false)] {
         let mut evidence = recorded("debian.stopped");
-        let reports = &mut evidence["evidence"]["reports"];
-        reports[0]["facts"]["readiness"]["reach"]["10.77.0.13:2379"] =
-            json!({ "failed": "timed out" });
         let how = if is_told { json!(other) } else { json!({ "failed": other }) };
-        reports[2]["facts"]["readiness"]["reach"]["10.77.0.11:2379"] = how;
+        for report in evidence["evidence"]["reports"].as_array_mut().unwrap() {
+            let reach = &mut report["facts"]["readiness"]["reach"];
+            reach["10.77.0.13:2379"] = json!({ "failed": "timed out" });
+            reach["10.77.0.11:2379"] = how.clone();
+        }
         assert_eq!(problems(&evidence).contains("W0733: h3 runs"), is_told);
     }
 }
