@@ -143,7 +143,7 @@ fn a_record_from_another_machine_does_not_hide_deferred_settings() {
 #[test]
 fn a_defect_refuses_only_the_plans_that_it_would_fail() {
     for (defect, words) in [
-        ("full-disk", "are free"),
+        ("full-disk", "is full"),
         ("read-only", "read-only"),
         ("unmounted", "/etc/fstab"),
         ("bad-setting", "10k"),
