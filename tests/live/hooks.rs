@@ -55,7 +55,7 @@ fn hooks_surround_each_member() {
 
     let told = stage.run("plan -f test.yaml --restart m2 -o plan.json", 0);
     assert!(
-        told.contains("runs the hook `beforeStop`: `./hook`.") && !told.contains("install"),
+        told.contains("runs the hook `beforeStop`: `./hook`") && !told.contains("install"),
         "{told}"
     );
     assert_eq!(calls(), "");
