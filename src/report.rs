@@ -192,12 +192,13 @@ impl Section {
         let has_standings = self.rows.iter().any(|row| row.standing.is_some());
         let (mut rows, mut remarks) = (Vec::new(), Vec::<Vec<_>>::new());
         for row in &self.rows {
-            match remarks.last_mut().filter(|_| has_standings && row.standing.is_none()) {
-                Some(own) => own.extend(row.cells.last().map(|cell| cell.text.clone())),
-                None => {
-                    rows.push(row.clone());
-                    remarks.push(Vec::new());
-                }
+            if let Some(own) =
+                remarks.last_mut().filter(|_| has_standings && row.standing.is_none())
+            {
+                own.extend(row.cells.last().map(|cell| cell.text.clone()));
+            } else {
+                rows.push(row.clone());
+                remarks.push(Vec::new());
             }
         }
         (Self { rows, ..self.clone() }, remarks)

@@ -8,6 +8,8 @@
 //! }
 //! ```
 
+#![expect(clippy::disallowed_methods, reason = "real servers need a real clock")]
+
 pub mod advice;
 pub mod bed;
 mod certificates;

@@ -92,7 +92,7 @@ impl Recorder {
         }
     }
 
-    #[expect(clippy::exit, reason = "without JSON, the signal itself would end the program")]
+    /// Without JSON, the signal itself would end the program.
     fn exit_if_idle(&self, console: Console) {
         let state = self.state();
         if state.phase == Phase::Idle {
