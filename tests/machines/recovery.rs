@@ -79,8 +79,13 @@ fn another_cpu_is_named_beforehand() {
 }
 
 fn what_is_lacking_stops_nothing(layout: &Layout) {
-    let (line, before) =
-        ("apply lost.json --yes --confirm-lost h2 --confirm-lost h3", processes(1));
+    // Without a quorum etcd never reports that it is ready, so systemd itself would restart it after 90 s.
+    let drop_in = "/run/systemd/system/service.d/no-timeout.conf";
+    run(1, "mkdir -p /run/systemd/system/service.d");
+    bed::write(1, drop_in, "[Service]\nTimeoutStartSec=infinity\n");
+    run(1, "systemctl daemon-reload");
+    let before = wait_for("the survivor", || Some(processes(1)).filter(|all| !all.is_empty()));
+    let line = "apply lost.json --yes --confirm-lost h2 --confirm-lost h3";
     fs::write(desk().join("other"), "for another processor").unwrap();
     etcdplan(&format!("{line} --host-program other"), 1).mentions(&["does not run on"]);
     if layout.syntax != Syntax::Manifest {
@@ -90,6 +95,7 @@ fn what_is_lacking_stops_nothing(layout: &Layout) {
         run(1, &format!("{tools}; do [ ! -e $tool ] || chmod +x $tool; done"));
         assert_eq!(processes(1), before);
     }
+    run(1, &format!("rm {drop_in}; systemctl daemon-reload"));
 }
 
 fn the_cluster_is_rolled_back(backup: &str, pace: Pace) {
