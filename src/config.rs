@@ -33,13 +33,14 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use compose::container::Surroundings;
 pub(crate) use compose::{ComposeProject, ComposeService};
-pub(crate) use container::existing::{ContainerCommand, is_etcd};
+pub(crate) use container::existing::ContainerCommand;
 pub(crate) use container::{ContainerSpec, Engine, Volume};
 pub(crate) use flags::of_process;
 pub(crate) use host_files::{File, FileEdit, Files};
 pub(crate) use mistakes::Mistake;
 pub(crate) use pod::Pod;
 pub(crate) use pod::mount::Mount;
+pub(crate) use program_names::is_etcd;
 pub(crate) use removed_flags::Removed;
 pub(crate) use setting_name::Key;
 pub(crate) use setting_syntax::{Place, Syntax};
@@ -118,19 +119,6 @@ impl Stored {
         key.flag().and(alike.or(self.for_flags.first())).unwrap_or(&self.for_variables)
     }
 
-    /// The first setting whose value in `edited` is not what applying `writes` to these settings should give.
-    fn unexpected_in(&self, edited: &Self, writes: &[Write], ignored: &[String]) -> Option<Key> {
-        let is_expected = |key: &Key| match writes.iter().rfind(|write| write.key == *key) {
-            Some(write) => key.is_same(write.value.as_deref(), edited.get(key)),
-            None => {
-                self.get(key) == edited.get(key) || ignored.iter().any(|name| name == key.as_str())
-            }
-        };
-        let written = writes.iter().map(|write| &write.key);
-        let mut keys = written.chain(self.settings.keys()).chain(edited.settings.keys());
-        keys.find(|key| !is_expected(key)).cloned()
-    }
-
     /// Checks the settings that were read again after an edit. The variables `ignored` may change.
     fn verify(
         &self,
@@ -138,12 +126,19 @@ impl Stored {
         writes: &[Write],
         ignored: &[String],
     ) -> Result<(), NotUnderstood> {
-        let Some(key) = self.unexpected_in(edited, writes, ignored) else { return Ok(()) };
-        if let Some(write) = writes.iter().rfind(|write| write.key == key) {
-            return Err(write.without_effect());
+        let written = writes.iter().map(|write| &write.key);
+        for key in written.chain(self.settings.keys()).chain(edited.settings.keys()) {
+            let may_change = ignored.iter().any(|name| name == key.as_str());
+            if let Some(write) = writes.iter().rfind(|write| write.key == *key) {
+                if !key.is_same(write.value.as_deref(), edited.get(key)) {
+                    return Err(write.without_effect());
+                }
+            } else if self.get(key) != edited.get(key) && !may_change {
+                let why = format!("the edit would also change `{key}`");
+                return Err(NotUnderstood::new(&self.place_of(key, None).file, why));
+            }
         }
-        let why = format!("the edit would also change `{key}`");
-        Err(NotUnderstood::new(&self.place_of(&key, None).file, why))
+        Ok(())
     }
 }
 

@@ -20,7 +20,7 @@ use crate::config::compose::model::Model;
 use crate::config::compose::settings::Etcd;
 use crate::config::compose::values::{map_strings, path_in};
 use crate::config::disk_overlay::{DiskOverlay, file_name};
-use crate::config::{ContainerSpec, FileEdit, Files, NotUnderstood, Stored, Write};
+use crate::config::{ContainerSpec, Files, NotUnderstood, Stored};
 
 /// Compose takes the first of these that exists, and then the first of [`OVERRIDES`].
 const FILES: [&str; 4] =
@@ -111,16 +111,6 @@ impl ComposeProject {
             });
         }
         Ok(services)
-    }
-
-    /// The edits that write these settings of one service, and change nothing that another service gets.
-    pub(crate) fn edit(
-        &self,
-        service: &str,
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
-        edit::edit(self, service, files, writes)
     }
 
     /// One self-contained compose file with only this service, for the same directory on a new host.

@@ -73,12 +73,7 @@ impl ContainerSpec {
             .extra_hosts
             .iter()
             .find_map(|line| line.strip_prefix(host)?.strip_prefix([':', '=']))?;
-        Some(
-            SocketAddr::new(
-                address.trim_matches(['[', ']', ' ']).parse().ok()?,
-                port.parse().ok()?,
-            )
-            .to_string(),
-        )
+        let address = address.trim_matches(['[', ']', ' ']).parse().ok()?;
+        Some(SocketAddr::new(address, port.parse().ok()?).to_string())
     }
 }

@@ -2,7 +2,6 @@
 
 use crate::base::version::Version;
 
-/// The type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FlagType {
     Boolean,

@@ -51,13 +51,11 @@ impl Files {
 
     /// The files that a pattern of the shell matches. `*` does not match a leading dot.
     pub(crate) fn matching(&self, pattern: &str) -> &[File] {
-        self.matches.get(pattern).map_or_else(
-            || {
-                self.lacking.lock().unwrap_or_else(PoisonError::into_inner).insert(pattern.into());
-                [].as_slice()
-            },
-            Vec::as_slice,
-        )
+        if let Some(files) = self.matches.get(pattern) {
+            return files;
+        }
+        self.lacking.lock().unwrap_or_else(PoisonError::into_inner).insert(pattern.into());
+        &[]
     }
 
     /// The pattern that matches only this path.

@@ -153,8 +153,7 @@ proptest! {
         let mut generator = Generator::new(seed);
         let mut host = generator.host();
         if let Some(Ok(etcd)) = host.service().map(|service| service.etcd) {
-            let settings = generator.writes();
-            let writes = writes(&etcd.stored, &settings.iter().map(String::as_str).collect::<Vec<_>>());
+            let writes = generator.writes(&etcd.stored);
             for file in host.apply(&writes).unwrap_or_default() {
                 prop_assert!(writes.iter().any(|write| write.place.file == file));
                 prop_assert!(file.starts_with("/etc/"));

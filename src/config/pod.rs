@@ -9,7 +9,7 @@ use crate::base::url::Urls;
 use crate::config::disk_overlay::DiskOverlay;
 use crate::config::pod::container::Container;
 use crate::config::text::yaml::YamlDocument;
-use crate::config::{FileEdit, Files, Mount, NotUnderstood, Stored, Write, program_names};
+use crate::config::{Files, Mount, NotUnderstood, Stored, program_names};
 
 /// A static pod with a container that runs etcd.
 #[derive(Clone, Debug)]
@@ -41,16 +41,6 @@ impl Pod {
             probes: probes::urls(text),
             stored: container.map(|container| container.stored),
         })
-    }
-
-    /// The edits that write these settings. The manifest comes last, and only if it changes.
-    pub(crate) fn edit(
-        path: &str,
-        text: &str,
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
-        edit::edit(path, text, files, writes)
     }
 }
 

@@ -43,13 +43,17 @@ pub(super) fn engine(path: &str, file: Option<&File>) -> Option<Engine> {
     Some(if words.any(|word| file_name(word) == "podman") { Engine::Podman } else { named })
 }
 
+/// An image without its registry, its folders, and its tag or digest.
+pub(super) fn image_name(image: &str) -> &str {
+    file_name(image).split([':', '@']).next().unwrap_or_default()
+}
+
 /// Whether an image is etcd itself: `etcd`, `etcd-arm64` and `mirrored-coreos-etcd`, but not `etcd-backup`.
 pub(super) fn is_etcd_image(image: &str) -> bool {
-    let name = file_name(image).split([':', '@']).next().unwrap_or_default();
     let is_platform =
         |part: &&str| matches!(*part, "amd64" | "arm" | "arm64" | "ppc64le" | "s390x");
     let origins = ["mirrored", "hardened", "coreos", "bitnami", "docker"];
-    let parts = name.split('-').skip_while(|part| origins.contains(part));
+    let parts = image_name(image).split('-').skip_while(|part| origins.contains(part));
     is_etcd(&parts.filter(|part| !is_platform(part)).collect::<Vec<_>>().join("-"))
 }
 
@@ -58,20 +62,20 @@ pub(super) fn script(file: &File) -> Option<&str> {
     file.text.as_deref().filter(|text| text.starts_with("#!"))
 }
 
-pub(super) fn why_not_etcd(
+pub(super) fn verify_is_etcd(
     path: &str,
     file: Option<&File>,
     arguments: &[String],
-) -> Option<String> {
+) -> Result<(), String> {
     let name = file_name(path);
     let why = match (Program::named(path), arguments.first()) {
         _ if file.and_then(script).is_some() => format!("`{path}` is a wrapper script"),
         (Program::Etcd, Some(mode)) if is_proxy(mode) => format!("`etcd {mode}` is not a member"),
-        (Program::Etcd, _) => return None,
+        (Program::Etcd, _) => return Ok(()),
         (Program::ContainerRuntime, _) => format!("`ExecStart=` runs a container with `{name}`"),
         _ => format!("`ExecStart=` runs `{name}`, not etcd"),
     };
-    Some(why)
+    Err(why)
 }
 
 /// The words of a command or a script that is not understood, without its comments.
@@ -88,14 +92,14 @@ pub(super) fn mentions_etcd(text: &str) -> bool {
         let is_data = word.starts_with('/')
             && !["/opt/", "/usr/", "/home/"].iter().any(|folder| word.starts_with(folder))
             && !word.contains("bin/");
-        Program::named(word.split('@').next().unwrap_or_default()) == Program::Etcd && !is_data
+        is_etcd(word.split('@').next().unwrap_or_default()) && !is_data
     };
     words.iter().any(is_program) && !words.iter().any(|word| is_proxy(word))
 }
 
-/// `etcd`, also with a version: `etcd3`, `etcd-3.5.21`, `etcd-v3.5.21-linux-amd64`.
-fn is_etcd(name: &str) -> bool {
-    name.strip_prefix("etcd").is_some_and(|rest| {
+/// Whether a program is called `etcd`, also with a version: `etcd3`, `etcd-3.5.21`, `etcd-v3.5.21-linux-amd64`.
+pub(crate) fn is_etcd(path: &str) -> bool {
+    file_name(path).strip_prefix("etcd").is_some_and(|rest| {
         let version = rest.trim_start_matches(['-', '_', '.']).trim_start_matches('v');
         rest.is_empty() || version.starts_with(|c: char| c.is_ascii_digit())
     })

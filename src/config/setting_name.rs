@@ -86,7 +86,7 @@ impl Key {
 
     /// Whether a release of etcd has this flag.
     pub(crate) fn is_known(&self) -> bool {
-        *self == Self::CONFIG_FILE || self.flag_type().is_some()
+        self.flag_type().is_some()
     }
 
     /// `None`: no known release of etcd has this flag.

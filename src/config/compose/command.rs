@@ -4,8 +4,7 @@ use std::ops::Range;
 
 use crate::config::compose::model::Definition;
 use crate::config::compose::values::{items, text};
-use crate::config::disk_overlay::file_name;
-use crate::config::program_names::{Program, is_etcd_image, is_proxy};
+use crate::config::program_names::{Program, image_name, is_etcd, is_etcd_image, is_proxy};
 use crate::config::text::lines;
 
 /// A word of a command that is written as one string.
@@ -50,10 +49,8 @@ impl Definition {
 
     /// If the image is unknown, the name of the service stands in for it.
     fn has_etcd_image(&self) -> bool {
-        let image =
-            self.get("image").as_str().and_then(|image| file_name(image).split([':', '@']).next());
-        let name = image.filter(|name| !name.contains('$')).unwrap_or(&self.name);
-        is_etcd_image(name)
+        let image = self.get("image").as_str().map(image_name);
+        is_etcd_image(image.filter(|name| !name.contains('$')).unwrap_or(&self.name))
     }
 }
 
@@ -88,6 +85,6 @@ fn starts_etcd(words: &[&str]) -> bool {
         let is_program = matches!(*before, "-c" | "-ec" | "--" | "exec")
             || word.contains("bin/")
             || has_flag && !before.starts_with("--");
-        is_program && !word.contains([':', '=']) && Program::named(word) == Program::Etcd
+        is_program && !word.contains([':', '=']) && is_etcd(word)
     })
 }

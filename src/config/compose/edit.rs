@@ -33,42 +33,45 @@ enum Change {
     Append(Vec<String>),
 }
 
-pub(super) fn edit(
-    project: &ComposeProject,
-    name: &str,
-    files: &Files,
-    writes: &[Write],
-) -> Result<Vec<FileEdit>, NotUnderstood> {
-    let read = |disk: &DiskOverlay| {
-        let model = Model::read(project, disk)?;
-        Etcd::read(&model, model.service(name)?, disk).map(|etcd| (model, etcd))
-    };
-    let mut disk = DiskOverlay::new(files);
-    let (old_model, before) = read(&disk)?;
-    for write in writes {
-        for step in 0..MAX_STEPS {
-            let (model, etcd) = read(&disk).map_err(|_| write.without_effect())?;
-            if write.is_done(&etcd.stored, step) {
-                break;
+impl ComposeProject {
+    /// The edits that write these settings of one service, and change nothing that another service gets.
+    pub(crate) fn edit(
+        &self,
+        name: &str,
+        files: &Files,
+        writes: &[Write],
+    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        let read = |disk: &DiskOverlay| {
+            let model = Model::read(self, disk)?;
+            Etcd::read(&model, model.service(name)?, disk).map(|etcd| (model, etcd))
+        };
+        let mut disk = DiskOverlay::new(files);
+        let (old_model, before) = read(&disk)?;
+        for write in writes {
+            for step in 0..MAX_STEPS {
+                let (model, etcd) = read(&disk).map_err(|_| write.without_effect())?;
+                if write.is_done(&etcd.stored, step) {
+                    break;
+                }
+                if let Some(config) = etcd.config.filter(|config| config.place == write.place) {
+                    disk.write(config.edit(write)?, config.file.as_ref())?;
+                    continue;
+                }
+                let file = required(&disk, &write.place.file)?;
+                let text = changed(&file, &model, name, &etcd.flags, write)
+                    .ok_or_else(|| write.without_effect())?;
+                disk.write(FileEdit { path: file.path.clone(), text }, Some(&file))?;
             }
-            if let Some(config) = etcd.config.filter(|config| config.place == write.place) {
-                disk.write(config.edit(write)?, config.file.as_ref())?;
-                continue;
-            }
-            let file = required(&disk, &write.place.file)?;
-            let text = changed(&file, &model, name, &etcd.flags, write)
-                .ok_or_else(|| write.without_effect())?;
-            disk.write(FileEdit { path: file.path.clone(), text }, Some(&file))?;
         }
-    }
 
-    let (model, after) = read(&disk)?;
-    before.stored.verify(&after.stored, writes, &[])?;
-    verify_faults(&before.faults, &after.faults)?;
-    if before.stored != after.stored {
-        verify_the_rest(name, &old_model, &model, files, &disk)?;
+        let (model, after) = read(&disk)?;
+        before.stored.verify(&after.stored, writes, &[])?;
+        verify_faults(&before.faults, &after.faults)?;
+        if before.stored != after.stored {
+            verify_the_rest(name, &old_model, &model, files, &disk)?;
+        }
+        Ok(disk.into_edits())
     }
-    Ok(disk.into_edits())
 }
 
 /// Fails if an edit has reached beyond the settings of one service: through an anchor, or a shared file.

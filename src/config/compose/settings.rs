@@ -9,7 +9,7 @@ use crate::config::compose::values::{path_in, text, text_of};
 use crate::config::config_file::ConfigFile;
 use crate::config::disk_overlay::{DiskOverlay, file_name};
 use crate::config::flags::Flags;
-use crate::config::program_names::Program;
+use crate::config::program_names::is_etcd;
 use crate::config::{Key, Mount, NotUnderstood, Place, Setting, Stored, Syntax};
 
 pub(super) struct Etcd {
@@ -84,9 +84,7 @@ fn unsupported(service: &Definition) -> Option<String> {
     {
         return Some(format!("has `{field}`, which etcdplan does not follow"));
     }
-    if let Some(program) =
-        service.program().filter(|program| Program::named(program) != Program::Etcd)
-    {
+    if let Some(program) = service.program().filter(|program| !is_etcd(program)) {
         let program = program.split([' ', '=']).next().unwrap_or_default();
         return Some(format!("starts etcd through `{}`", file_name(program)));
     }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::config::config_file::ConfigFile;
-use crate::config::disk_overlay::{DiskOverlay, file_name};
-use crate::config::program_names::{Program, is_proxy};
+use crate::config::disk_overlay::DiskOverlay;
+use crate::config::program_names::{image_name, is_etcd, is_proxy};
 use crate::config::{
     FileEdit, Files, Key, MAX_STEPS, Mount, NotUnderstood, Place, Setting, Stored, Syntax, Write,
     of_process,
@@ -24,7 +24,7 @@ pub(crate) struct ContainerCommand {
 impl ContainerCommand {
     /// Whether it runs a member, or an image of etcd through another program.
     pub(crate) fn may_run_etcd(&self) -> bool {
-        let image = file_name(&self.image).split([':', '@']).next().unwrap_or_default();
+        let image = image_name(&self.image);
         let is_no_server = |word: &String| {
             is_proxy(word)
                 || word == "--version"
@@ -93,9 +93,4 @@ impl ContainerCommand {
     fn program(&self) -> &str {
         self.words.first().map_or("", String::as_str)
     }
-}
-
-/// Whether a program is etcd, to judge by its name.
-pub(crate) fn is_etcd(program: &str) -> bool {
-    Program::named(program) == Program::Etcd
 }

@@ -118,7 +118,7 @@ fn arguments(container: &Node, variables: &Variables) -> Result<Vec<String>, Str
                 .to_owned(),
         );
     };
-    if Program::named(program) != Program::Etcd {
+    if !program_names::is_etcd(program) {
         return Err(format!("the container starts etcd through `{}`", file_name(program)));
     }
     let arguments: Option<_> = words.map(|word| expanded(word, variables)).collect();
@@ -155,10 +155,10 @@ fn stored(path: &str, container: &Node, variables: &Variables, flags: &Flags) ->
     let mut of_etcd = 0;
     for (name, value) in variables {
         let key = Key::from_variable(name);
-        of_etcd += usize::from(key.flag_type().is_some());
+        of_etcd += usize::from(key.is_known());
         // A variable that exists only to be referenced as `$(NAME)` is not a setting.
         let reference = format!("$({name})");
-        let is_carrier = key.flag_type().is_none()
+        let is_carrier = !key.is_known()
             && command_line(container).filter_map(Node::text).any(|word| word.contains(&reference));
         if let Some(value) = value.as_ref().filter(|_| !is_carrier) {
             add(key, value, Syntax::ManifestVariable);

@@ -7,58 +7,60 @@ use crate::config::flags::Flag;
 use crate::config::pod::container::{Container, command_line};
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::yaml::{Node, YamlDocument};
-use crate::config::{FileEdit, Files, Key, MAX_STEPS, NotUnderstood, Syntax, Write, verify_faults};
+use crate::config::{
+    FileEdit, Files, Key, MAX_STEPS, NotUnderstood, Pod, Syntax, Write, verify_faults,
+};
 
 /// kubeadm finds the members by this annotation.
 const CLIENT_URLS: [&str; 3] =
     ["metadata", "annotations", "kubeadm.kubernetes.io/etcd.advertise-client-urls"];
 
-pub(super) fn edit(
-    path: &str,
-    original: &str,
-    files: &Files,
-    writes: &[Write],
-) -> Result<Vec<FileEdit>, NotUnderstood> {
-    let mut disk = DiskOverlay::new(files);
-    let document = parse(path, original)?;
-    let before = container(path, &document, &disk)?;
-    let mut text = original.to_owned();
-    for write in writes {
-        for step in 0..MAX_STEPS {
-            let document = parse(path, &text).map_err(|_| write.without_effect())?;
-            let container = container(path, &document, &disk)?;
-            if write.is_done(&container.stored, step) {
-                text = annotated(&document, write).unwrap_or(text.clone());
-                break;
-            }
-            match &container.config {
-                Some(config) if config.place == write.place => {
-                    disk.write(config.edit(write)?, config.file.as_ref())?;
+impl Pod {
+    /// The edits that write these settings. The manifest comes last, and only if it changes.
+    pub(crate) fn edit(
+        path: &str,
+        original: &str,
+        files: &Files,
+        writes: &[Write],
+    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        let mut disk = DiskOverlay::new(files);
+        let document = parse(path, original)?;
+        let before = container(path, &document, &disk)?;
+        let mut text = original.to_owned();
+        for write in writes {
+            for step in 0..MAX_STEPS {
+                let document = parse(path, &text).map_err(|_| write.without_effect())?;
+                let container = container(path, &document, &disk)?;
+                if write.is_done(&container.stored, step) {
+                    text = annotated(&document, write).unwrap_or(text.clone());
+                    break;
                 }
-                _ => {
-                    let changed = changed(&document, &container, write);
-                    text = changed
-                        .filter(|_| write.place.file == path)
-                        .ok_or_else(|| write.without_effect())?;
+                match &container.config {
+                    Some(config) if config.place == write.place => {
+                        disk.write(config.edit(write)?, config.file.as_ref())?;
+                    }
+                    _ => {
+                        let changed = changed(&document, &container, write);
+                        text = changed
+                            .filter(|_| write.place.file == path)
+                            .ok_or_else(|| write.without_effect())?;
+                    }
                 }
             }
         }
-    }
 
-    let document = parse(path, &text)?;
-    let after = container(path, &document, &disk)?;
-    // A variable becomes a setting of its own when its last reference is overwritten.
-    let names = before.node.list("env").iter().filter_map(|item| item.text_of("name"));
-    let carriers = names.filter(|name| !before.stored.settings.contains_key(*name));
-    before.stored.verify(
-        &after.stored,
-        writes,
-        &carriers.map(str::to_owned).collect::<Vec<_>>(),
-    )?;
-    verify_faults(&before.faults, &after.faults)?;
-    let manifest =
-        (text != original).then(|| FileEdit { path: path.to_owned(), text: text.clone() });
-    Ok(disk.into_edits().into_iter().chain(manifest).collect())
+        let document = parse(path, &text)?;
+        let after = container(path, &document, &disk)?;
+        // A variable becomes a setting of its own when its last reference is overwritten.
+        let names = before.node.list("env").iter().filter_map(|item| item.text_of("name"));
+        let carriers = names.filter(|name| !before.stored.settings.contains_key(*name));
+        let carriers: Vec<_> = carriers.map(str::to_owned).collect();
+        before.stored.verify(&after.stored, writes, &carriers)?;
+        verify_faults(&before.faults, &after.faults)?;
+        let manifest =
+            (text != original).then(|| FileEdit { path: path.to_owned(), text: text.clone() });
+        Ok(disk.into_edits().into_iter().chain(manifest).collect())
+    }
 }
 
 fn parse<'t>(path: &str, text: &'t str) -> Result<YamlDocument<'t>, NotUnderstood> {
@@ -97,10 +99,8 @@ fn changed(document: &YamlDocument, container: &Container, write: &Write) -> Opt
         (None, Syntax::Manifest) if new.is_some() => {
             let words = flags.arguments_for(&write.key.flag()?, &new?);
             let list = if node.list("args").is_empty() { "command" } else { "args" };
-            Some(
-                document
-                    .push(node.get(list)?, &words.into_iter().map(Value::from).collect::<Vec<_>>()),
-            )
+            let items: Vec<_> = words.into_iter().map(Value::from).collect();
+            Some(document.push(node.get(list)?, &items))
         }
         (None, _) => set_variable(document, node, write.key.as_str(), new),
     }

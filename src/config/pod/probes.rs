@@ -32,12 +32,3 @@ pub(super) fn urls(manifest: &str) -> Urls {
         ["livenessProbe", "readinessProbe", "startupProbe"].into_iter().filter_map(url).collect();
     urls.into_iter().collect()
 }
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn kubeadm_asks_the_metrics_listener() {
-        let probes = super::urls(include_str!("kubeadm.yaml"));
-        assert_eq!(probes.to_string(), "http://127.0.0.1:2381");
-    }
-}

@@ -29,6 +29,7 @@ fn the_manifest_of_kubeadm_is_read() {
         image=registry.k8s.io/etcd:3.5.21-0 | startupProbe.failureThreshold=24";
     assert_eq!(shown(&pod.stored.unwrap()), expected);
     assert_eq!(Mount::on_host(&pod.mounts, "/var/lib/etcd").unwrap(), "/srv/etcd");
+    assert_eq!(pod.probes.to_string(), "http://127.0.0.1:2381");
 }
 
 #[test]

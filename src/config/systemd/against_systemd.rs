@@ -8,12 +8,13 @@ use std::io::{Seek as _, Write as _};
 use std::ops::Range;
 use std::process::Command;
 
-use crate::config::fixture::{BINARY, Host, writes};
+use crate::config::fixture::{BINARY, Host};
 use crate::config::flags::Flags;
 use crate::config::systemd::generated::{Generator, PROGRAM, VARIABLES};
 use crate::config::{Key, Manager, Values, of_process};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tmp/settings");
 
 /// Stands in for etcd, and prints what it was started with.
 const STAND_IN: &str = r#"fn main() {
@@ -34,7 +35,7 @@ impl Bed {
         for arguments in [&["down"][..], &["prepare"], &["disk", "1"]] {
             run(Self::hosts().args(arguments), "");
         }
-        let program = format!("{}/h1/disk{PROGRAM}", Self::folder());
+        let program = format!("{FOLDER}/h1/disk{PROGRAM}");
         std::fs::create_dir_all(program.trim_end_matches("etcd")).unwrap();
         let options = ["-", "-C", "target-feature=+crt-static", "-o", &program];
         run(Command::new("rustc").args(options), STAND_IN);
@@ -42,13 +43,9 @@ impl Bed {
         bed
     }
 
-    fn folder() -> String {
-        format!("{ROOT}/target/tmp/settings")
-    }
-
     fn hosts() -> Command {
         let mut command = Command::new(format!("{ROOT}/tests/machines/hosts"));
-        command.env("HOSTS", Self::folder());
+        command.env("HOSTS", FOLDER);
         command
     }
 
@@ -153,9 +150,7 @@ fn the_process_gets_what_was_read_and_what_was_written() {
             Host { manager: manager.clone(), ..generator.host() }.and(FOR_ALL.0, FOR_ALL.1);
         let Some(Ok(etcd)) = host.service().map(|service| service.etcd) else { continue };
         read.push(host.clone());
-        let settings = generator.writes();
-        let writes = writes(&etcd.stored, &settings.iter().map(String::as_str).collect::<Vec<_>>());
-        if host.apply(&writes).is_ok() {
+        if host.apply(&generator.writes(&etcd.stored)).is_ok() {
             edited.push(host);
         }
     }

@@ -116,15 +116,10 @@ impl Container {
         }
     }
 
-    /// `None`: the image decides.
-    pub(super) fn working_directory(&self) -> Option<String> {
-        self.run()?.last("workdir")
-    }
-
     /// Where a path of the container is on the host. `None`: only the engine or the image knows.
     pub(super) fn on_host(&self, path: &str) -> Option<String> {
-        let path = match self.working_directory() {
-            Some(directory) => absolute(&directory, path),
+        let path = match &self.spec.working_dir {
+            Some(directory) => absolute(directory, path),
             None => path.to_owned(),
         };
         let depth =

@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 use crate::config::disk_overlay::{DiskOverlay, may_edit};
 use crate::config::systemd::container::run_command::RunOption;
-use crate::config::systemd::environment_file::{EnvironmentFile, is_name};
+use crate::config::systemd::environment_file::{Assignment, EnvironmentFile, is_name};
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::Directive;
 use crate::config::text::traced::{Char, NOTHING, Reference, Traced};
@@ -218,14 +218,11 @@ impl Environment {
         }
         for file in found {
             match file.readable().and_then(|text| EnvironmentFile::read(&file.path, text)) {
-                Ok(read) => read.assignments.into_iter().for_each(|assignment| {
-                    self.set(
-                        assignment.name,
-                        assignment.value,
-                        &file.path,
-                        VariableOrigin::EnvironmentFile,
-                    );
-                }),
+                Ok(read) => {
+                    for Assignment { name, value, .. } in read.assignments {
+                        self.set(name, value, &file.path, VariableOrigin::EnvironmentFile);
+                    }
+                }
                 Err(error) => self.errors.push(error),
             }
             self.files.push(NamedFile { path: file.path.clone(), found: Some(file), is_required });

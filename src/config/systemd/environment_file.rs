@@ -11,7 +11,6 @@ use crate::config::text::traced::{Char, NOTHING, Traced};
 use crate::config::{FileEdit, NotUnderstood};
 
 pub(super) struct EnvironmentFile {
-    path: String,
     text: Traced,
     pub assignments: Vec<Assignment>,
 }
@@ -56,7 +55,7 @@ impl EnvironmentFile {
             }
             start = next_line(&text, end);
         }
-        Ok(Self { path: path.to_owned(), text, assignments })
+        Ok(Self { text, assignments })
     }
 
     /// The file with one more assignment, in the style of the last one.
@@ -74,17 +73,13 @@ impl EnvironmentFile {
             .map_or(Quote::None, |assignment| assignment.value.quote());
         let value = Quoting::FileValue.word(quote, value);
         let (text, indentation) = (lines::ended(&text, newline), lines::indentation(&last_lines));
-        self.edit(format!("{text}{indentation}{name}={value}{newline}"))
+        self.text.edit(format!("{text}{indentation}{name}={value}{newline}"))
     }
 
     /// The file without the last assignment to a variable.
     pub(super) fn without(&self, name: &str) -> FileEdit {
         let last = self.assignments.iter().rfind(|assignment| assignment.name == name);
-        self.edit(self.text.with(last.map_or(0..0, |last| last.lines.clone()), ""))
-    }
-
-    fn edit(&self, text: String) -> FileEdit {
-        FileEdit { path: self.path.clone(), text }
+        self.text.edit(self.text.with(last.map_or(0..0, |last| last.lines.clone()), ""))
     }
 }
 

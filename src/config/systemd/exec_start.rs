@@ -213,11 +213,7 @@ impl ExecStart {
                 flatcar::ENGINE.clone_into(&mut self.program);
             }
             Target::Program(file) => {
-                if let Some(why) =
-                    program_names::why_not_etcd(&self.program, file.as_ref(), &arguments)
-                {
-                    return Err(why);
-                }
+                program_names::verify_is_etcd(&self.program, file.as_ref(), &arguments)?;
             }
         }
         if let Some(container) = &self.container {

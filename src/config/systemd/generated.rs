@@ -2,7 +2,8 @@
 
 use fastrand::Rng;
 
-use crate::config::fixture::{BINARY, Host};
+use crate::config::fixture::{BINARY, Host, writes};
+use crate::config::{Key, Stored, Write};
 
 /// The settings that are generated and written. Variables that only carry flags have other names.
 pub(crate) const FLAGS: [&str; 5] = ["name", "cors", "data-dir", "auth-token", "log-level"];
@@ -80,8 +81,7 @@ impl Generator {
         host.and(PROGRAM, BINARY).named(&[&name])
     }
 
-    /// Writes in the form that [`Host::write`] takes.
-    pub(crate) fn writes(&mut self) -> Vec<String> {
+    pub(crate) fn writes(&mut self, stored: &Stored) -> Vec<Write> {
         let mut names: Vec<&str> = FLAGS.into_iter().chain(VARIABLES).collect();
         self.random.shuffle(&mut names);
         names.truncate(self.random.usize(1..4));
@@ -89,7 +89,8 @@ impl Generator {
             0 => name.to_owned(),
             _ => format!("{name}={}", self.junk()),
         };
-        names.into_iter().map(write).collect()
+        let settings: Vec<_> = names.into_iter().map(write).collect();
+        writes(stored, &settings.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
     fn lines(&mut self) -> String {
@@ -148,7 +149,7 @@ impl Generator {
     }
 
     fn variable(&mut self) -> String {
-        let of_flag = crate::config::Key::from_flag(&self.pick(&FLAGS)).to_string();
+        let of_flag = Key::from_flag(&self.pick(&FLAGS)).to_string();
         self.pick(&[&of_flag, &of_flag, "GOGC", "NOTE", "ONE", "TWO", "ARGS"])
     }
 

@@ -12,9 +12,7 @@ use crate::config::systemd::environment::Environment;
 use crate::config::systemd::exec_start::{ExecStart, Target, find_program};
 use crate::config::systemd::service::start::EtcdStart;
 use crate::config::systemd::unit::LoadedUnit;
-use crate::config::{
-    ContainerSpec, File, FileEdit, Files, Manager, NotUnderstood, Sandbox, Stored, Write,
-};
+use crate::config::{ContainerSpec, File, Files, Manager, NotUnderstood, Sandbox, Stored};
 
 /// A unit with its drop-ins, read from the disk: systemd may not have loaded them yet.
 #[derive(Clone, Debug)]
@@ -67,7 +65,7 @@ impl Service {
             start.as_ref().ok().and_then(|start| start.command.exec_start.container.as_ref());
         let is_container = container.is_some();
         let inner_directory = container
-            .map(|container| container.working_directory().unwrap_or_else(|| "/".to_owned()));
+            .map(|container| container.spec.working_dir.as_deref().unwrap_or("/").to_owned());
         let etcd = start.map(EtcdStart::into_etcd);
 
         let commands = unit.list("ExecStart").into_iter();
@@ -103,16 +101,6 @@ impl Service {
             quadlet: unit.quadlet.map(|source| source.path),
             etcd,
         })
-    }
-
-    /// The edits that write these settings, in an order in which they are safe to write.
-    pub(crate) fn edit(
-        names: &[String],
-        manager: &Manager,
-        files: &Files,
-        writes: &[Write],
-    ) -> Result<Vec<FileEdit>, NotUnderstood> {
-        edit::edit(names, manager, files, writes)
     }
 }
 

@@ -72,8 +72,8 @@ impl<'a> LoadedUnit<'a> {
         };
         let drop_ins = drop_ins.into_iter().filter(|file| file.real_path != "/dev/null");
         let files: Vec<File> = own.into_iter().chain(drop_ins).collect();
-        let read = |file: &File| UnitFile::read(&file.path, file.text.as_deref().unwrap_or(""));
-        Some(Self { specifiers, parsed: files.iter().map(read).collect(), files, quadlet, names })
+        let parsed = unit_file::sections(&files, "Service");
+        Some(Self { specifiers, files, quadlet, parsed, names })
     }
 
     /// The unit's file, as opposed to its drop-ins.

@@ -2,10 +2,10 @@
 
 use std::ops::Range;
 
-use crate::config::FileEdit;
 use crate::config::text::lines::{self, is_space};
 use crate::config::text::quoting::Quoting;
 use crate::config::text::traced::{Char, Traced};
+use crate::config::{File, FileEdit};
 
 pub(super) struct UnitFile {
     pub path: String,
@@ -25,11 +25,7 @@ pub(super) struct Directive {
 }
 
 impl UnitFile {
-    pub(super) fn read(path: &str, text: &str) -> Self {
-        Self::section(path, text, "Service")
-    }
-
-    pub(super) fn section(path: &str, text: &str, section: &'static str) -> Self {
+    pub(super) fn read(path: &str, text: &str, section: &'static str) -> Self {
         let text = Traced::file(path, text);
         let mut directives = Vec::new();
         let mut is_in_section = false;
@@ -53,26 +49,28 @@ impl UnitFile {
         let alike = self.directives.iter().rfind(|directive| directive.name == name);
         let Some(last) = alike.or(self.directives.last()) else {
             let text = lines::ended(&text, newline);
-            return self.edit(format!("{text}[{}]{newline}{new}{newline}", self.section));
+            return self.text.edit(format!("{text}[{}]{newline}{new}{newline}", self.section));
         };
         let before = lines::ended(&self.text.part(0..last.lines.end), newline);
         let after = self.text.part(last.lines.end..self.text.len());
         let last = self.written(last);
-        self.edit(format!("{before}{}{new}{newline}{after}", lines::indentation(&last)))
+        self.text.edit(format!("{before}{}{new}{newline}{after}", lines::indentation(&last)))
     }
 
     pub(super) fn without(&self, directive: &Directive) -> FileEdit {
-        self.edit(self.text.with(directive.lines.clone(), ""))
+        self.text.edit(self.text.with(directive.lines.clone(), ""))
     }
 
     /// A directive exactly as it is written in the file.
     pub(super) fn written(&self, directive: &Directive) -> String {
         self.text.part(directive.lines.clone())
     }
+}
 
-    fn edit(&self, text: String) -> FileEdit {
-        FileEdit { path: self.path.clone(), text }
-    }
+/// The section with this name of each file.
+pub(super) fn sections(files: &[File], name: &'static str) -> Vec<UnitFile> {
+    let read = |file: &File| UnitFile::read(&file.path, file.text.as_deref().unwrap_or(""), name);
+    files.iter().map(read).collect()
 }
 
 /// The directives with this name after the last empty one, which resets them.

@@ -8,6 +8,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use crate::config::FileEdit;
 use crate::config::text::quoting::{Quote, Quoting};
 
 /// Marks where an empty value was written, so that the value can be replaced. No argument or variable can
@@ -158,6 +159,11 @@ impl Traced {
     /// The text with `new` in place of `range`.
     pub(in crate::config) fn with(&self, range: Range<usize>, new: &str) -> String {
         format!("{}{new}{}", self.part(0..range.start), self.part(range.end..self.len()))
+    }
+
+    /// The edit that gives its file this text.
+    pub(in crate::config) fn edit(&self, text: String) -> FileEdit {
+        FileEdit { path: self.path().to_owned(), text }
     }
 
     /// The name before the first `=`, and the value after it.

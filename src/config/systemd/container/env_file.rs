@@ -52,16 +52,12 @@ impl EnvFile {
         let text = self.text.text();
         let newline = lines::newline(&text);
         let ending = if text.is_empty() || text.ends_with('\n') { "" } else { newline };
-        self.edit(format!("{text}{ending}{name}={value}{newline}"))
+        self.text.edit(format!("{text}{ending}{name}={value}{newline}"))
     }
 
     /// The file without the last value of a variable.
     pub(in crate::config::systemd) fn without(&self, name: &str) -> Option<FileEdit> {
         let last = self.lines.iter().rfind(|line| line.name == name && line.value.is_some())?;
-        Some(self.edit(self.text.with(last.range.clone(), "")))
-    }
-
-    fn edit(&self, text: String) -> FileEdit {
-        FileEdit { path: self.text.path().to_owned(), text }
+        Some(self.text.edit(self.text.with(last.range.clone(), "")))
     }
 }

@@ -25,9 +25,7 @@ pub(in crate::config::systemd) fn container(
     arguments: &[String],
     outside: &Environment,
 ) -> Result<Container, String> {
-    if let Some(why) = program_names::why_not_etcd("etcd", None, arguments) {
-        return Err(why);
-    }
+    program_names::verify_is_etcd("etcd", None, arguments)?;
     // Old releases have a wrapper for rkt at the same path.
     if !wrapper.and_then(program_names::script).is_some_and(|text| text.contains("docker run")) {
         return Err("`etcd-wrapper` is missing, or does not use Docker".to_owned());

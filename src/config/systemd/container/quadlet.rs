@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::config::disk_overlay::{DiskOverlay, absolute, file_name};
 use crate::config::systemd::container::run_command::{self, RunCommand, RunOption};
-use crate::config::systemd::unit_file::{self, Directive, UnitFile, is_yes};
+use crate::config::systemd::unit_file::{self, Directive, UnitFile, is_yes, sections};
 use crate::config::systemd::words::{self, Escapes};
 use crate::config::text::traced::Traced;
 use crate::config::{Engine, File, Files, program_names};
@@ -182,12 +182,6 @@ fn search(pattern: &str, disk: &DiskOverlay) -> Vec<File> {
     found.filter(|file| !file.path.starts_with("/etc/containers/systemd/users/")).collect()
 }
 
-fn sections(files: &[File], name: &'static str) -> Vec<UnitFile> {
-    let read =
-        |file: &File| UnitFile::section(&file.path, file.text.as_deref().unwrap_or(""), name);
-    files.iter().map(read).collect()
-}
-
 fn split(directives: &[&Directive], expand: Expand) -> Result<VecDeque<Traced>, String> {
     let mut all = VecDeque::new();
     for directive in directives {
@@ -210,15 +204,10 @@ fn unquoted(value: &Traced) -> Traced {
 }
 
 fn option(name: &str, word: &Traced) -> RunOption {
-    RunOption {
-        name: name.to_owned(),
-        value: Some(word.clone()),
-        first: word.clone(),
-        last: word.clone(),
-    }
+    RunOption::new(name, word, Some(word.clone()))
 }
 
 /// An option whose value podman computes, and which is therefore never edited.
 fn derived(name: &str, word: &Traced, value: &str) -> RunOption {
-    RunOption { value: Some(Traced::file(word.path(), value)), ..option(name, word) }
+    RunOption::new(name, word, Some(Traced::file(word.path(), value)))
 }

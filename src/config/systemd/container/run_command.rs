@@ -42,15 +42,14 @@ impl RunCommand {
         next_if(&mut words, |word| word == "container");
         let verb = next(&mut words).ok_or_else(|| format!("`{engine}` has no command"))?;
         let text = verb.text();
-        let why = match text.as_str() {
-            "run" => None,
-            "compose" => Some("whose settings are not in the unit"),
-            "start" | "attach" | "logs" | "wait" | "exec" => {
-                Some("on a container that another command has made")
-            }
-            _ => Some("not etcd"),
-        };
-        if let Some(why) = why {
+        if text != "run" {
+            let why = match text.as_str() {
+                "compose" => "whose settings are not in the unit",
+                "start" | "attach" | "logs" | "wait" | "exec" => {
+                    "on a container that another command has made"
+                }
+                _ => "not etcd",
+            };
             return Err(format!("the unit runs `{engine} {text}`, {why}"));
         }
         let options = read_options(engine, &mut words)?;
@@ -83,7 +82,7 @@ impl RunCommand {
             Some(program) if program.contains([' ', '[']) => {
                 return Err("the container's program is more than one word".to_owned());
             }
-            Some(program) if Program::named(&program) != Program::Etcd => {
+            Some(program) if !program_names::is_etcd(&program) => {
                 return Err(format!("the container runs `{}`, not etcd", file_name(&program)));
             }
             None if !program_names::is_etcd_image(&self.image.text()) => {
@@ -125,7 +124,7 @@ impl RunCommand {
             }
             _ => {
                 program_names::is_etcd_image(&self.image.text())
-                    || self.last("name").is_some_and(|name| Program::named(&name) == Program::Etcd)
+                    || self.last("name").is_some_and(|name| program_names::is_etcd(&name))
             }
         }
     }
@@ -168,6 +167,13 @@ impl RunCommand {
     fn is_proxy(&self) -> bool {
         let first = self.arguments.iter().find(|word| !word.vanishes());
         self.command.iter().chain(first).any(|word| program_names::is_proxy(&word.text()))
+    }
+}
+
+impl RunOption {
+    /// An option that is written as one word.
+    pub(super) fn new(name: &str, word: &Traced, value: Option<Traced>) -> Self {
+        Self { name: name.to_owned(), value, first: word.clone(), last: word.clone() }
     }
 }
 
@@ -224,12 +230,6 @@ pub(super) fn read_options(
 
 /// The options in a word such as `--name=a`, `-it` or `-eA=1`. The error is an unknown option.
 fn options_in(word: &Traced) -> Result<Vec<RunOption>, String> {
-    let option = |name: &str, value| RunOption {
-        name: name.to_owned(),
-        value,
-        first: word.clone(),
-        last: word.clone(),
-    };
     if let Some(long) = word.text().strip_prefix("--") {
         let name = long.split('=').next().unwrap_or_default();
         let name = if name == "net" { "network" } else { name };
@@ -237,7 +237,7 @@ fn options_in(word: &Traced) -> Result<Vec<RunOption>, String> {
         if value.is_none() && option_names::takes_value(name).is_none() {
             return Err(format!("--{name}"));
         }
-        return Ok(vec![option(name, value)]);
+        return Ok(vec![RunOption::new(name, word, value)]);
     }
     let mut options = Vec::new();
     for (at, letter) in word.chars().iter().enumerate().skip(1) {
@@ -245,11 +245,11 @@ fn options_in(word: &Traced) -> Result<Vec<RunOption>, String> {
             option_names::of_letter(letter.value).ok_or_else(|| format!("-{}", letter.value))?;
         let has_equals = word.get(at + 1) == Some('=');
         if has_equals || option_names::takes_value(name) == Some(true) && at + 1 < word.len() {
-            options
-                .push(option(name, Some(word.slice(at + 1 + usize::from(has_equals)..word.len()))));
+            let value = word.slice(at + 1 + usize::from(has_equals)..word.len());
+            options.push(RunOption::new(name, word, Some(value)));
             break;
         }
-        options.push(option(name, None));
+        options.push(RunOption::new(name, word, None));
     }
     Ok(options)
 }

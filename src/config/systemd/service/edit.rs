@@ -15,8 +15,8 @@ use crate::config::text::lines::BLANKS;
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::traced::{Replacement, Splice, Traced};
 use crate::config::{
-    ContainerSpec, File, FileEdit, Files, Key, MAX_STEPS, Manager, NotUnderstood, Syntax, Write,
-    verify_faults,
+    ContainerSpec, File, FileEdit, Files, Key, MAX_STEPS, Manager, NotUnderstood, Service, Syntax,
+    Write, verify_faults,
 };
 
 /// A unit as it was last read.
@@ -32,50 +32,53 @@ struct EditStep<'a> {
     write: &'a Write,
 }
 
-pub(super) fn edit(
-    names: &[String],
-    manager: &Manager,
-    files: &Files,
-    writes: &[Write],
-) -> Result<Vec<FileEdit>, NotUnderstood> {
-    let mut disk = DiskOverlay::new(files);
-    let mut parsed = ParsedService::new(names, manager, &disk)?;
-    let (stored, faults) = (parsed.start.stored.clone(), parsed.start.faults.clone());
-    let mut carriers = parsed.start.command.exec_start.references.clone();
-    let container = parsed.container().cloned();
-    for write in writes {
-        for step in 0..MAX_STEPS {
-            if write.is_done(&parsed.start.stored, step) {
-                break;
+impl Service {
+    /// The edits that write these settings, in an order in which they are safe to write.
+    pub(crate) fn edit(
+        names: &[String],
+        manager: &Manager,
+        files: &Files,
+        writes: &[Write],
+    ) -> Result<Vec<FileEdit>, NotUnderstood> {
+        let mut disk = DiskOverlay::new(files);
+        let mut parsed = ParsedService::new(names, manager, &disk)?;
+        let (stored, faults) = (parsed.start.stored.clone(), parsed.start.faults.clone());
+        let mut carriers = parsed.start.command.exec_start.references.clone();
+        let container = parsed.container().cloned();
+        for write in writes {
+            for step in 0..MAX_STEPS {
+                if write.is_done(&parsed.start.stored, step) {
+                    break;
+                }
+                parsed.verify_place(write)?;
+                let edit = EditStep { parsed: &parsed, write }.edit();
+                let edit = edit.ok_or_else(|| write.without_effect())??;
+                if edit.path != write.place.file {
+                    return Err(write.without_effect());
+                }
+                let old = parsed.file(&edit.path);
+                disk.write(edit, old)?;
+                parsed = ParsedService::new(names, manager, &disk)
+                    .map_err(|_| write.without_effect())?;
             }
-            parsed.verify_place(write)?;
-            let edit = EditStep { parsed: &parsed, write }.edit();
-            let edit = edit.ok_or_else(|| write.without_effect())??;
-            if edit.path != write.place.file {
-                return Err(write.without_effect());
+            if parsed.container() != container.as_ref() {
+                let why = format!(
+                    "changing `{}` would also change the container's mounts or options",
+                    write.key
+                );
+                return Err(NotUnderstood::new(&write.place.file, why));
             }
-            let old = parsed.file(&edit.path);
-            disk.write(edit, old)?;
-            parsed =
-                ParsedService::new(names, manager, &disk).map_err(|_| write.without_effect())?;
         }
-        if parsed.container() != container.as_ref() {
-            let why = format!(
-                "changing `{}` would also change the container's mounts or options",
-                write.key
-            );
-            return Err(NotUnderstood::new(&write.place.file, why));
-        }
-    }
-    // A variable becomes a setting of its own when its last reference is overwritten.
-    carriers.retain(|name| !stored.settings.contains_key(name.as_str()));
-    stored.verify(&parsed.start.stored, writes, &carriers)?;
-    verify_faults(&faults, &parsed.start.faults)?;
+        // A variable becomes a setting of its own when its last reference is overwritten.
+        carriers.retain(|name| !stored.settings.contains_key(name.as_str()));
+        stored.verify(&parsed.start.stored, writes, &carriers)?;
+        verify_faults(&faults, &parsed.start.faults)?;
 
-    // Write the unit's own files last: they refer to the other files, which must exist first.
-    let mut edits = disk.into_edits();
-    edits.sort_by_key(|edit| parsed.unit.file(&edit.path).is_some());
-    Ok(edits)
+        // Write the unit's own files last: they refer to the other files, which must exist first.
+        let mut edits = disk.into_edits();
+        edits.sort_by_key(|edit| parsed.unit.file(&edit.path).is_some());
+        Ok(edits)
+    }
 }
 
 impl<'a> ParsedService<'a> {
@@ -267,7 +270,7 @@ impl EditStep<'_> {
         let path = &self.write.place.file;
         match self.parsed.unit.file(path) {
             Some(file) => file.with(name, lines),
-            None => UnitFile::read(path, "").with(name, lines),
+            None => UnitFile::read(path, "", "Service").with(name, lines),
         }
     }
 

@@ -124,7 +124,7 @@ impl Reader<'_> {
             }
             let is_setting = match variable.origin {
                 VariableOrigin::EnvOption(_) => true,
-                _ if references.contains(name) => key.flag_type().is_some(),
+                _ if references.contains(name) => key.is_known(),
                 VariableOrigin::Manager => is_of_etcd || name.starts_with("GO"),
                 _ => true,
             };
@@ -134,7 +134,7 @@ impl Reader<'_> {
         }
         // A setting whose variable is removed can only be set as a flag.
         let hidden = environment.unset.iter().map(|name| Key::from_variable(name));
-        for key in hidden.filter(|key| key.flag_type().is_some()) {
+        for key in hidden.filter(Key::is_known) {
             let (file, place) = (self.file().to_owned(), self.in_command(Syntax::ExecStart));
             settings.entry(key).or_insert(Setting { value: String::new(), file, place });
         }
@@ -158,12 +158,8 @@ impl Reader<'_> {
         let of_value = self.command.value_of(flag).as_ref().and_then(variable_of);
         let written_in = self.command.arguments.get(flag.index).map_or(self.file(), Traced::path);
         let place = match (&of_name, &of_value) {
-            (Some(name), _) => {
-                self.in_variable(name, |name, syntax| Syntax::FlagInVariable { name, syntax })
-            }
-            (None, Some(name)) => {
-                self.in_variable(name, |name, syntax| Syntax::Variable { name, syntax })
-            }
+            (Some(name), _) => self.in_flag_variable(name),
+            (None, Some(name)) => self.in_whole_variable(name),
             (None, None) => self.in_arguments(written_in),
         };
         let variable = of_name.or(of_value).and_then(|name| self.environment.variables.get(&name));
@@ -181,7 +177,7 @@ impl Reader<'_> {
         // is already set.
         let is_own =
             key.is_some_and(|key| key.as_str() == name) && environment.variables.contains_key(name);
-        let is_other_setting = Key::from_variable(name).flag_type().is_some()
+        let is_other_setting = Key::from_variable(name).is_known()
             && reaches_etcd
             && !is_own
             && !environment.unset.contains(name);
@@ -216,8 +212,7 @@ impl Reader<'_> {
         let is_flag_or_room = |word: &&Traced| word.vanishes() || word.text().starts_with('-');
         for word in start.words.iter().filter(is_flag_or_room).filter(|_| start.takes_flags()) {
             let Some(name) = word.variable_with_words(&follows) else { continue };
-            let place =
-                self.in_variable(&name, |name, syntax| Syntax::FlagInVariable { name, syntax });
+            let place = self.in_flag_variable(&name);
             if !places.contains(&place) {
                 places.push(place);
             }
@@ -290,6 +285,14 @@ impl Reader<'_> {
             return Place::new(self.file(), syntax);
         }
         Place::new(&self.unit.last_drop_in(), syntax)
+    }
+
+    fn in_whole_variable(&self, name: &str) -> Place {
+        self.in_variable(name, |name, syntax| Syntax::Variable { name, syntax })
+    }
+
+    fn in_flag_variable(&self, name: &str) -> Place {
+        self.in_variable(name, |name, syntax| Syntax::FlagInVariable { name, syntax })
     }
 
     fn in_variable(&self, name: &str, form: impl FnOnce(String, Box<Syntax>) -> Syntax) -> Place {

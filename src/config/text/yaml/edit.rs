@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::config::text::lines::{self, BLANKS};
 use crate::config::text::yaml::{Content, Field, Node, Style, YamlDocument, is_string};
@@ -11,7 +11,7 @@ impl YamlDocument<'_> {
     /// Sets the field at `path` below a mapping, and creates the mappings on the way.
     pub(in crate::config) fn set(&self, mapping: &Node, path: &[&str], value: &Value) -> String {
         let Some((name, rest)) = path.split_first() else { return self.text.to_owned() };
-        let nested = || rest.iter().rfold(value.clone(), |value, name| field(name, value));
+        let nested = || rest.iter().rfold(value.clone(), |value, name| json!({ *name: value }));
         match mapping.fields().iter().rfind(|field| field.name() == *name) {
             Some(old)
                 if !rest.is_empty() && matches!(old.value.content, Content::Mapping { .. }) =>
@@ -73,9 +73,13 @@ impl YamlDocument<'_> {
     /// A line break with its indentation if the word at this offset of a scalar's value begins a line, or else
     /// a space.
     pub(in crate::config) fn gap_before(&self, scalar: &Node, offset: usize) -> Option<String> {
-        let head = lines::last_line(self.part(0..self.position(scalar, offset)?));
+        Some(self.gap_at(self.position(scalar, offset)?))
+    }
+
+    fn gap_at(&self, at: usize) -> String {
+        let head = lines::last_line(self.part(0..at));
         let newline = lines::newline(self.text);
-        Some(if head.trim().is_empty() { format!("{newline}{head}") } else { " ".to_owned() })
+        if head.trim().is_empty() { format!("{newline}{head}") } else { " ".to_owned() }
     }
 
     /// Where the start or the end of a word of a scalar's value is in the document. Folding changes only
@@ -130,10 +134,7 @@ impl YamlDocument<'_> {
     }
 
     fn add_in_brackets(&self, last: Range<usize>, new: &str) -> String {
-        let head = lines::last_line(self.part(0..last.start));
-        let newline = lines::newline(self.text);
-        let gap = if head.trim().is_empty() { format!("{newline}{head}") } else { " ".to_owned() };
-        self.with(last.end..last.end, &format!(",{gap}{new}"))
+        self.with(last.end..last.end, &format!(",{}{new}", self.gap_at(last.start)))
     }
 
     /// Adds lines after the line that contains the position `after`.
@@ -284,10 +285,6 @@ fn styled(value: &Value, like: Option<Style>) -> String {
         (Value::String(text), like) if like != Some(Style::DoubleQuoted) => string(text),
         (other, _) => inline(other),
     }
-}
-
-fn field(name: &str, value: Value) -> Value {
-    Value::Object(Map::from_iter([(name.to_owned(), value)]))
 }
 
 fn is_printable(c: char) -> bool {

@@ -82,10 +82,6 @@ impl Reader<'_> {
             .then_some(name)
     }
 
-    fn in_whole_variable(&self, name: &str) -> Place {
-        self.in_variable(name, |name, syntax| Syntax::Variable { name, syntax })
-    }
-
     fn in_tag(&self, name: &str, prefix: String) -> Place {
         self.in_variable(name, |name, syntax| Syntax::ImageTag { name, prefix, syntax })
     }
