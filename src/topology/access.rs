@@ -54,7 +54,7 @@ fn ssh_like(file: &mut Value, out: &mut Findings) -> Option<String> {
     let alias = value.as_str().filter(|alias| !alias.is_empty());
     if alias.is_none() {
         let help = "write a host as you name it to ssh: `sshLike: cp1`";
-        out.report("E0104", ["/connect/sshLike"], "invalid value of `sshLike`", help);
+        out.invalid_value("/connect", "sshLike", help);
     }
     alias.map(str::to_owned)
 }

@@ -14,7 +14,7 @@ use crate::topology::findings::Findings;
 use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::{self, SharedFiles};
 use crate::topology::source::SourceText;
-use crate::topology::yaml_positions::{PositionTree, escaped};
+use crate::topology::yaml_positions::PositionTree;
 
 /// How many files one file may inherit from. This also ends a cycle in which links give a file ever new names.
 const LONGEST_CHAIN: usize = 16;
@@ -135,8 +135,7 @@ fn take_target(file: &mut ParsedFile) -> Result<Option<String>, Vec<Finding>> {
         None => {
             let misspelt = fields.keys().find(|key| nearest(key, ["extends"]).is_some());
             let Some(key) = misspelt else { return Ok(None) };
-            let (at, message) = (format!("/{}#", escaped(key)), format!("unknown field `{key}`"));
-            findings.report("E0102", [&at], message, "did you mean `extends`?");
+            findings.misspelt("", key, "extends");
         }
     }
     Err(mem::take(&mut findings.list))

@@ -3,7 +3,7 @@
 use crate::base::finding::{Finding, Location, Severity};
 use crate::base::text::Text;
 use crate::topology::source::SourceText;
-use crate::topology::yaml_positions::PositionTree;
+use crate::topology::yaml_positions::{PositionTree, escaped};
 
 /// Everything that is wrong with a file.
 #[derive(Debug)]
@@ -15,8 +15,9 @@ pub(super) struct Findings {
 }
 
 impl Findings {
-    pub(super) fn new(source: SourceText, positions: PositionTree, list: Vec<Finding>) -> Self {
-        Self { list, source, positions }
+    /// For values whose places in the text are unknown.
+    pub(super) fn without_positions(source: SourceText) -> Self {
+        Self { list: Vec::new(), source, positions: PositionTree::default() }
     }
 
     /// Reports a problem at some values, each given as a JSON pointer: `/members/0/name`, or
@@ -32,6 +33,18 @@ impl Findings {
             let finding = self.source.finding(code, None, message, help.as_ref());
             self.list.push(Finding { at, ..finding });
         }
+    }
+
+    /// Reports a key of a section that resembles the key `meant`.
+    pub(super) fn misspelt(&mut self, section: &str, key: &str, meant: &str) {
+        let (at, help) =
+            (format!("{section}/{}#", escaped(key)), format!("did you mean `{meant}`?"));
+        self.report("E0102", [&at], format!("unknown field `{key}`"), help);
+    }
+
+    pub(super) fn invalid_value(&mut self, section: &str, key: &str, help: &str) {
+        let message = format!("invalid value of `{key}`");
+        self.report("E0104", [&format!("{section}/{key}")], message, help);
     }
 
     /// Where a value is written, in this file or one that it extends. A refused value has no location.

@@ -9,7 +9,6 @@ use strum::{Display, IntoStaticStr};
 
 use crate::base::spelling::nearest;
 use crate::topology::findings::Findings;
-use crate::topology::yaml_positions::escaped;
 use crate::topology::{deserialize, older_keys};
 
 /// Programs that run where etcdplan runs. Each is an argument list, run without a shell. A plan has them in `requires`.
@@ -76,8 +75,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> Hooks {
         let is_misspelt =
             key != "hooks" && key != "host" && nearest(key, ["hooks", "host"]) == Some("hooks");
         if is_misspelt {
-            let at = format!("/{}#", escaped(key));
-            out.report("E0102", [&at], format!("unknown field `{key}`"), "did you mean `hooks`?");
+            out.misspelt("", key, "hooks");
         }
         !is_misspelt
     });

@@ -10,13 +10,11 @@ use crate::topology::findings::Findings;
 use crate::topology::parse::{self, ParsedFile};
 use crate::topology::paths::SharedFiles;
 use crate::topology::source::SourceText;
-use crate::topology::yaml_positions::PositionTree;
 use crate::topology::{
     ExtraPolicy, Hooks, SshAccess, Topology, access, deserialize, hooks, older_keys, paste_errors,
     validate,
 };
 
-/// The maximum number of findings that are reported.
 const MAX_FINDINGS: usize = 100;
 
 /// A valid file.
@@ -79,26 +77,18 @@ impl SharedFiles for NoFiles {
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     let TopologyFile { topology, extra_policy, hooks, access, mut warnings } =
         load_file(file, bytes, &mut NoFiles)?.cluster(file)?;
+    let mut warn = |message| warnings.push(Finding::warning("W0205", message));
     if extra_policy.removes_failed_joins {
-        let message =
-            "`policy.onFailedJoin` takes effect only in plans that the command line makes";
-        warnings.push(Finding::warning("W0205", message));
+        warn("`policy.onFailedJoin` takes effect only in plans that the command line makes");
     }
     if extra_policy.syncs_settings {
-        let message =
-            "`policy.syncSettings` takes effect only in plans that the command line makes";
-        warnings.push(Finding::warning("W0205", message));
+        warn("`policy.syncSettings` takes effect only in plans that the command line makes");
     }
     if hooks.programs().next().is_some() {
-        warnings.push(Finding::warning(
-            "W0205",
-            "`hooks` run only in plans that the command line makes",
-        ));
+        warn("`hooks` run only in plans that the command line makes");
     }
     if access.is_needed() {
-        let message =
-            "`connect.via`, `sshLike` and `credentials` take effect only on the command line";
-        warnings.push(Finding::warning("W0205", message));
+        warn("`connect.via`, `sshLike` and `credentials` take effect only on the command line");
     }
     Ok(Loaded { topology, warnings })
 }
@@ -133,7 +123,7 @@ fn load_source(
     let mut chain = Chain { files, sources: Vec::new(), ignores_paste_errors: false };
     load_chain(source, &mut chain).map_err(|findings| {
         // A pasted character or code fence is the cause if removing it changes the findings.
-        let pasted = chain.sources.iter().find_map(|read| paste_errors::find(read.text(), read));
+        let pasted = chain.sources.iter().find_map(paste_errors::find);
         let Some((pasted, _)) = pasted else { return findings };
         let messages = |list: &[Finding]| {
             list.iter().map(|finding| finding.message.clone()).collect::<Vec<_>>()
@@ -169,7 +159,7 @@ fn load_chain(
 
 /// Validates values that do not come from a file's text. The findings have no location.
 pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
-    let findings = Findings::new(SourceText::new(file, ""), PositionTree::default(), Vec::new());
+    let findings = Findings::without_positions(SourceText::new(file, ""));
     without_locations(validated(values.clone(), findings))
 }
 

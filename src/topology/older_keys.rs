@@ -72,8 +72,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
 fn sync_settings(file: &mut Value, out: &mut Findings) -> bool {
     let value = remove(file, "/policy", "syncSettings").unwrap_or(Value::Bool(false));
     if !value.is_boolean() {
-        let help = "write `true` or `false`, without quotes";
-        out.report("E0104", ["/policy/syncSettings"], "invalid value of `syncSettings`", help);
+        out.invalid_value("/policy", "syncSettings", "write `true` or `false`, without quotes");
     }
     report_misspelt(file, "/policy", &["syncSettings"], out);
     value == true
@@ -94,13 +93,7 @@ pub(super) fn report_misspelt(file: &mut Value, section: &str, taken: &[&str], o
     let Some(fields) = file.pointer_mut(section).and_then(Value::as_object_mut) else { return };
     fields.retain(|key, _| {
         let Some(meant) = nearest(key, taken.iter().copied()) else { return true };
-        let at = format!("{section}/{}#", escaped(key));
-        out.report(
-            "E0102",
-            [&at],
-            format!("unknown field `{key}`"),
-            format!("did you mean `{meant}`?"),
-        );
+        out.misspelt(section, key, meant);
         false
     });
 }
@@ -151,13 +144,7 @@ pub(super) fn take_word(
     let value = remove(file, section, key)?;
     let word = words.into_iter().find(|word| value == *word);
     if word.is_none() {
-        let help = format!("expected `{one}` or `{other}`");
-        out.report(
-            "E0104",
-            [&format!("{section}/{key}")],
-            format!("invalid value of `{key}`"),
-            help,
-        );
+        out.invalid_value(section, key, &format!("expected `{one}` or `{other}`"));
     }
     word
 }

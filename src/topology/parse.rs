@@ -69,20 +69,19 @@ pub(super) fn parse(
     source: &SourceText,
     ignores_paste_errors: bool,
 ) -> Result<ParsedFile, Vec<Finding>> {
-    let text = source.text();
-    if ignores_paste_errors && let Some((_, clean)) = paste_errors::find(text, source) {
+    if ignores_paste_errors && let Some((_, clean)) = paste_errors::find(source) {
         return parse(&SourceText::new(source.file(), &clean), false);
     }
-    let (positions, list) = match PositionTree::read(text, source) {
+    let (positions, list) = match PositionTree::read(source) {
         Ok(read) => read,
         Err(error) => {
-            let Some(values) = lenient(text) else { return Err(error.into()) };
-            let findings = Findings::new(source.clone(), PositionTree::default(), Vec::new());
+            let Some(values) = lenient(source.text()) else { return Err(error.into()) };
+            let findings = Findings::without_positions(source.clone());
             return Ok(ParsedFile { values, findings, tolerated_error: Some(error) });
         }
     };
-    let mut findings = Findings::new(source.clone(), positions, list);
-    match values(text, source, &mut findings) {
+    let mut findings = Findings { list, source: source.clone(), positions };
+    match values(source, &mut findings) {
         Some(values) => Ok(ParsedFile { values, findings, tolerated_error: None }),
         None => Err(findings.list),
     }
@@ -108,7 +107,8 @@ fn lenient(text: &str) -> Option<Value> {
     serde_yaml::from_value(values).ok().filter(Value::is_object)
 }
 
-fn values(text: &str, source: &SourceText, findings: &mut Findings) -> Option<Value> {
+fn values(source: &SourceText, findings: &mut Findings) -> Option<Value> {
+    let text = source.text();
     match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
         Ok(values @ Value::Object(_)) => Some(with_variables_as_written(values, text)),
         Ok(_) => {

@@ -5,9 +5,9 @@ use crate::base::finding::Finding;
 use crate::topology::source::SourceText;
 
 /// The finding for the first code fence or unusual space in a text, and the text with all of them removed.
-pub(super) fn find(text: &str, source: &SourceText) -> Option<(Finding, String)> {
+pub(super) fn find(source: &SourceText) -> Option<(Finding, String)> {
     let (mut first, mut clean, mut start) = (None, String::new(), 0);
-    for line in text.split_inclusive('\n') {
+    for line in source.text().split_inclusive('\n') {
         if line.trim_start().starts_with("```") {
             let at = start..start + line.trim_end().len();
             let (message, help) = ("invalid YAML: a Markdown code fence", "delete this line");

@@ -151,7 +151,6 @@ fn urls(at: &str, urls: &Urls, sockets: Sockets, out: &mut Findings) {
     }
 }
 
-/// Validates advertised URLs.
 fn advertised(at: &str, list: &Urls, sockets: Sockets, out: &mut Findings) {
     if list.is_empty() {
         let help = "write at least one URL: [http://10.0.4.11:2380]";

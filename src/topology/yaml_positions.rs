@@ -27,12 +27,9 @@ pub(super) struct PositionTree {
 
 impl PositionTree {
     /// Parses a text, and reports its YAML errors.
-    pub(super) fn read<'t>(
-        text: &'t str,
-        source: &'t SourceText,
-    ) -> Result<(Self, Vec<Finding>), Finding> {
-        let parser = Parser::new_from_str(text);
-        let mut reader = Reader { text, source, parser, findings: Vec::new() };
+    pub(super) fn read(source: &SourceText) -> Result<(Self, Vec<Finding>), Finding> {
+        let parser = Parser::new_from_str(source.text());
+        let mut reader = Reader { source, parser, findings: Vec::new() };
         let mut root = None;
         loop {
             match reader.next()? {
@@ -101,7 +98,6 @@ impl PositionTree {
 }
 
 struct Reader<'t> {
-    text: &'t str,
     source: &'t SourceText,
     parser: Parser<'t, StrInput<'t>>,
     findings: Vec<Finding>,
@@ -109,7 +105,7 @@ struct Reader<'t> {
 
 impl<'t> Reader<'t> {
     fn next(&mut self) -> Result<(Event<'t>, Range<usize>), Finding> {
-        let end = self.text.len();
+        let end = self.source.text().len();
         match self.parser.next_event() {
             Some(Ok((event, span))) => Ok((event, span.byte_range().unwrap_or(end..end))),
             Some(Err(error)) => {
@@ -155,7 +151,7 @@ impl<'t> Reader<'t> {
             }
         }
         // Only the first line of a multi-line value is shown.
-        let first = self.text.get(node.value.clone()).and_then(|text| text.lines().next());
+        let first = self.source.text().get(node.value.clone()).and_then(|text| text.lines().next());
         node.value.end = node.value.start + first.map_or(0, |line| line.trim_end().len());
         Ok(node)
     }
