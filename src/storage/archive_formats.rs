@@ -29,7 +29,7 @@ pub(super) enum UnpackError {
     Read(io::Error),
     Write(io::Error),
     /// The format is not built in.
-    Unsupported(ArchiveFormat),
+    Unsupported,
     /// The archive has no database, several databases, or a database with its WAL. The list names its files.
     NotOneBackup(ArchiveFormat, Vec<String>),
     NoDatabase,
@@ -73,21 +73,22 @@ impl ArchiveFormat {
         match self {
             Self::Gzip => gunzip(file, out),
             Self::Zip => unzip(file, out),
-            Self::Tar | Self::Xz | Self::Zstd | Self::Bzip2 => Err(UnpackError::Unsupported(self)),
+            Self::Tar | Self::Xz | Self::Zstd | Self::Bzip2 => Err(UnpackError::Unsupported),
         }
     }
 
-    /// The command that unpacks such a file.
-    pub(super) fn command(self, path: &Path) -> String {
+    /// The help that names the command that unpacks such a file.
+    pub(super) fn help(self, path: &Path) -> String {
         let path = path.to_string_lossy();
         let path = shell_words::quote(&path);
-        match self {
+        let command = match self {
             Self::Zip => format!("unzip {path}"),
             Self::Tar => format!("tar -xf {path}"),
             Self::Gzip | Self::Xz | Self::Zstd | Self::Bzip2 => {
                 format!("{self} -dc < {path} > backup.db")
             }
-        }
+        };
+        format!("unpack it first: `{command}`")
     }
 
     /// The format whose command unpacks the file in one step. For tar inside gzip that is tar, which
@@ -106,7 +107,7 @@ impl UnpackError {
             Self::Read(error) => {
                 Finding::refusal("E0475", format!("`{place}` cannot be unpacked as {format}"))
                     .detail(error)
-                    .help(format!("unpack it first: `{}`", format.command(path)))
+                    .help(format.help(path))
                     .help("take another backup, or copy this one again")
             }
             Self::Write(error) => Finding::error(
@@ -114,10 +115,10 @@ impl UnpackError {
                 format!("cannot write the unpacked contents of `{place}`: {error}"),
             )
             .detail("tried the archive's directory and the journal directory")
-            .help(format!("unpack it first: `{}`", format.command(path))),
-            Self::Unsupported(format) => {
+            .help(format.help(path)),
+            Self::Unsupported => {
                 Finding::refusal("E0493", format!("`{place}` is packed with {format}"))
-                    .help(format!("unpack it first: `{}`", format.command(path)))
+                    .help(format.help(path))
             }
             Self::NotOneBackup(format, names) => not_one_backup(path, format, &names),
             Self::NoDatabase => {
@@ -125,7 +126,7 @@ impl UnpackError {
                     .detail(format!(
                         "it is packed with {format}, and does not contain an etcd database"
                     ))
-                    .help(format!("unpack it first: `{}`", format.command(path)))
+                    .help(format.help(path))
             }
         }
     }
@@ -141,7 +142,7 @@ fn not_one_backup(path: &Path, format: ArchiveFormat, names: &[String]) -> Findi
     let finding = Finding::refusal("E0493", message)
         .details(names.iter().take(SHOWN).map(|name| format!("it has `{name}`")))
         .details((more > 0).then(|| format!("and {more} more")))
-        .help(format!("unpack it first: `{}`", format.command(path)));
+        .help(format.help(path));
     if names.iter().any(|name| is_log(name)) {
         return finding.help("then make a backup of that data: `etcdplan salvage DIR -o FILE`");
     }

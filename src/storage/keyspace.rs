@@ -110,7 +110,7 @@ struct Count {
 }
 
 /// What a [`Usage`] needs for one key, in less memory. A value has less than 4 GiB.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct KeyCount {
     /// Absent for a deleted key.
     live_bytes: Option<NonZeroU32>,
@@ -141,12 +141,7 @@ impl Count {
             is_live = !is_deletion;
             let live_bytes =
                 NonZeroU32::new(bytes.try_into().unwrap_or(u32::MAX)).filter(|_| is_live);
-            KeyCount {
-                live_bytes,
-                has_lease: lease.is_some(),
-                history_revisions: 0,
-                history_bytes: 0,
-            }
+            KeyCount { live_bytes, has_lease: lease.is_some(), ..KeyCount::default() }
         });
         if is_live {
             self.leases_with_keys.extend(lease);

@@ -15,7 +15,6 @@ use crate::base::url::{Url, Urls};
 use crate::cluster::member::{MemberId, Role};
 use crate::cluster::survey::ListedMember;
 
-/// The members by their ids.
 pub(super) type MembersById = BTreeMap<MemberId, ListedMember>;
 
 /// How an entry changes the list.
@@ -41,7 +40,6 @@ pub(super) struct Attributes {
     is_learner: bool,
 }
 
-/// What a raft snapshot holds.
 #[derive(Debug, Default)]
 pub(super) struct RaftSnapshot {
     pub members: MembersById,

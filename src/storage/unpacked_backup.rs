@@ -60,10 +60,10 @@ impl UnpackedBackup {
     /// Refuses a packed file. A restore script that the operator runs manually needs a plain database.
     pub(crate) fn refuse_packed(path: &Path) -> Result<(), Finding> {
         let Some(format) = detect_format(path)? else { return Ok(()) };
-        let command = format.innermost(File::open(path).map_err(unreadable(path))?).command(path);
+        let help = format.innermost(File::open(path).map_err(unreadable(path))?).help(path);
         Err(Finding::refusal("E0493", format!("`{}` is packed with {format}", path.display()))
             .detail("with this driver you run the restore script manually, and the script needs an unpacked backup")
-            .help(format!("unpack it first: `{command}`")))
+            .help(help))
     }
 }
 
@@ -78,7 +78,7 @@ fn detect_format(path: &Path) -> Result<Option<ArchiveFormat>, Finding> {
 fn unpack(path: &Path, format: ArchiveFormat, folder: &Path) -> Result<UnpackedCopy, UnpackError> {
     let file = File::open(path).map_err(UnpackError::Read)?;
     if !format.is_built_in() {
-        return Err(UnpackError::Unsupported(format));
+        return Err(UnpackError::Unsupported);
     }
     let folder = fs::create_dir_all(folder).and_then(|()| PrivateFolder::new_in(folder));
     let folder = folder.map_err(UnpackError::Write)?;
