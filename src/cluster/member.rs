@@ -112,15 +112,12 @@ hex_id! {
 /// Released types and stored documents have no `Option` where a cluster id can be missing, so two values stand in
 /// for it. Only these functions know them.
 impl ClusterId {
-    /// A process or a database that does not say which cluster it belongs to. etcd never gives out this id.
-    const UNKNOWN: Self = Self(0);
-
     /// A lost cluster whose id no disk records. A saved step can hold this id, but not zero.
     const UNRECORDED: Self = Self(1);
 
     /// The id, unless it stands for an unknown one.
     pub(crate) fn known(self) -> Option<Self> {
-        (self != Self::UNKNOWN).then_some(self)
+        (self != Self::unknown()).then_some(self)
     }
 
     /// Whether the id is known to differ from `other`.
@@ -128,9 +125,9 @@ impl ClusterId {
         self.known().is_some_and(|id| id != other)
     }
 
-    /// The value for an observation or a disk that does not show an id.
+    /// A process or a database that does not say which cluster it belongs to. etcd never gives out this id.
     pub(crate) const fn unknown() -> Self {
-        Self::UNKNOWN
+        Self(0)
     }
 
     /// The id by which the steps of a recovery name the lost cluster.

@@ -215,11 +215,7 @@ impl Observation {
 
     /// Describes the process that answers at a URL instead of the expected member.
     pub fn stranger(&self, url: &Url) -> String {
-        let is_advertised = self
-            .members
-            .iter()
-            .flat_map(|member| &member.client_urls)
-            .any(|advertised| advertised == url);
+        let is_advertised = self.members.iter().any(|member| member.client_urls.contains(url));
         match self.strangers.get(url).and_then(|id| id.known()) {
             None => "a process that refuses our connection".to_owned(),
             Some(other) if other != self.cluster_id => {

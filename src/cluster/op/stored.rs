@@ -160,25 +160,14 @@ impl HostTask {
                 ref from,
                 raise_revisions,
             } => {
-                match dropped_member(token).filter(|_| *from == Origin::Log && raise_revisions == 0)
+                if let Some(dropped) = dropped_member(token)
+                    && *from == Origin::Log
+                    && raise_revisions == 0
                 {
-                    Some(dropped) => Op::ForceNewCluster {
-                        at,
-                        cluster,
-                        survivor: new_member,
-                        peer_urls,
-                        dropped,
-                    },
-                    None => Op::Restore {
-                        at,
-                        cluster,
-                        new_member,
-                        token,
-                        peer_urls,
-                        from,
-                        raise_revisions,
-                    },
+                    let survivor = new_member;
+                    return Op::ForceNewCluster { at, cluster, survivor, peer_urls, dropped };
                 }
+                Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
             }
         }
     }
@@ -191,6 +180,7 @@ impl Op<'_> {
     }
 
     fn stored(self) -> Kind {
+        let upkeep = |work: Maintenance<&str>| Kind::Upkeep(work.into());
         match self {
             Self::AddLearner { peer_urls } => {
                 Kind::Member(MemberCall::AddLearner { peer_urls: peer_urls.clone() })
@@ -235,21 +225,13 @@ impl Op<'_> {
                     raise_revisions: 0,
                 })
             }
-            Self::Reboot { at, version } => {
-                Kind::Upkeep(Maintenance::Reboot { at: at.0, version }.into())
-            }
-            Self::Backup { dir } => Kind::Upkeep(Maintenance::Backup { dir }.into()),
-            Self::Compact { revision } => {
-                Kind::Upkeep(Maintenance::<&str>::Compact { revision }.into())
-            }
-            Self::Defragment { expected_size } => {
-                Kind::Upkeep(Maintenance::<&str>::Defragment { expected_size }.into())
-            }
-            Self::Disarm { alarm } => Kind::Upkeep(Maintenance::<&str>::Disarm { alarm }.into()),
-            Self::EnableDowngrade { to } => {
-                Kind::Upkeep(Maintenance::<&str>::EnableDowngrade { to }.into())
-            }
-            Self::CancelDowngrade => Kind::Upkeep(Maintenance::<&str>::CancelDowngrade.into()),
+            Self::Reboot { at, version } => upkeep(Maintenance::Reboot { at: at.0, version }),
+            Self::Backup { dir } => upkeep(Maintenance::Backup { dir }),
+            Self::Compact { revision } => upkeep(Maintenance::Compact { revision }),
+            Self::Defragment { expected_size } => upkeep(Maintenance::Defragment { expected_size }),
+            Self::Disarm { alarm } => upkeep(Maintenance::Disarm { alarm }),
+            Self::EnableDowngrade { to } => upkeep(Maintenance::EnableDowngrade { to }),
+            Self::CancelDowngrade => upkeep(Maintenance::CancelDowngrade),
         }
     }
 }
