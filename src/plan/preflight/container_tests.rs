@@ -41,9 +41,7 @@ fn of_m3(bed: &mut Bed) -> &mut Standalone {
 }
 
 fn restart_of_m3() -> Bed {
-    let mut bed = Bed::restart();
-    bed.requests.restart = ["m3".into()].into();
-    with_containers(bed)
+    with_containers(Bed::restart())
 }
 
 type Fault = fn(&mut Bed);
@@ -134,7 +132,7 @@ fn behind_a_wrapper_only_a_member_that_would_join_is_replaced_in_place() {
     let mut bed = restart_of_m3();
     bed.requests.replace = std::mem::take(&mut bed.requests.restart);
     bed.host(3).stored = None;
-    assert!(bed.findings().contains("could not join again"));
+    bed.assert_finds("could not join again");
     let running = bed.host(3).process.as_mut().unwrap().settings.as_mut().unwrap();
     running.insert(CLUSTER_STATE, "existing".into());
     assert!(!bed.findings().contains("could not join again"));
@@ -158,7 +156,7 @@ fn only_a_new_container_loses_something() {
 fn a_relative_path_starts_in_the_working_directory() {
     let mut bed = restart_of_m3();
     bed.store(3, "ETCD_DATA_DIR", "./m3");
-    assert!(bed.findings().contains("outside of any volume"));
+    bed.assert_finds("outside of any volume");
     of_m3(&mut bed).container.working_dir = Some("/data/".into());
     assert_eq!(bed.findings(), "");
 }

@@ -1,6 +1,6 @@
 //! Disks that are full, read-only or not mounted.
 
-use super::fixture::{Bed, FILE};
+use super::fixture::{Bed, FILE, codes};
 use crate::evidence::hosts::{AtBoot, FileSystem, ListedMount};
 
 fn disk(bed: &mut Bed, host: usize, path: &str, free: u64, is_read_only: bool) {
@@ -24,7 +24,7 @@ fn only_the_disks_that_a_step_writes_to_count() {
         disk(&mut bed, 3, "/etc/systemd/system", free, is_read_only);
         assert_eq!(bed.findings(), "");
         bed.topology.members[2].host.env.insert("ETCD_MAX_WALS".into(), "9".into());
-        assert!(bed.findings().contains(words), "{}", bed.findings());
+        bed.assert_finds(words);
         disk(&mut bed, 3, FILE, 999, false);
         assert_eq!(bed.findings(), "");
     }
@@ -32,10 +32,9 @@ fn only_the_disks_that_a_step_writes_to_count() {
 
 #[test]
 fn a_wipe_makes_room_only_on_its_own_disk() {
-    let mut bed = Bed::new("m1 m2 m3");
-    bed.requests.replace.insert("m3".into());
+    let mut bed = Bed::replacement_in_place();
     disk(&mut bed, 3, FILE, 0, false);
-    assert!(bed.findings().contains("is full"));
+    bed.assert_finds("is full");
     disk(&mut bed, 3, "/data/m3", 0, false);
     assert_eq!(bed.findings(), "");
 }
@@ -44,10 +43,7 @@ fn a_wipe_makes_room_only_on_its_own_disk() {
 fn a_member_with_a_broken_disk_can_leave() {
     let mut bed = Bed::replacement();
     disk(&mut bed, 3, "/etc/systemd/system", 0, true);
-    assert_eq!(
-        bed.review().findings.iter().map(|finding| &*finding.code).collect::<Vec<_>>(),
-        ["W0512"]
-    );
+    assert_eq!(codes(&bed.review().findings), "W0512");
 }
 
 #[test]

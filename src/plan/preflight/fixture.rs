@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Review, review};
+use crate::base::finding::Finding;
 use crate::base::url::{Scheme, Urls};
 use crate::cluster::observation::Observation;
 use crate::config::{Key, Mount, Place, Setting, Stored, Syntax};
@@ -10,6 +11,7 @@ use crate::evidence::hosts::{
     Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, Hosts, Kubelet,
     ManifestState, Owner, Readiness, RunningEtcd, Seen, Site, Supervisor, Unit,
 };
+use crate::evidence::recording::Recording;
 use crate::plan::diff::Requests;
 use crate::plan::document::Document;
 use crate::plan::{self, PlanOptions};
@@ -28,6 +30,13 @@ impl Bed {
     /// m4 takes the place of m3.
     pub(super) fn replacement() -> Self {
         Self::new("m1 m2 m4")
+    }
+
+    /// A new m3 takes the place of the old one, on the same host.
+    pub(super) fn replacement_in_place() -> Self {
+        let mut bed = Self::new("m1 m2 m3");
+        bed.requests.replace.insert("m3".into());
+        bed
     }
 
     pub(super) fn restart() -> Self {
@@ -100,6 +109,10 @@ impl Bed {
         facts
     }
 
+    pub(super) fn stored(&mut self, number: usize) -> &mut BTreeMap<Key, Setting> {
+        &mut self.host(number).stored.as_mut().unwrap().settings
+    }
+
     /// Gives a host a stored setting, as if its process had started with it.
     pub(super) fn store(&mut self, number: usize, key: &str, value: &str) {
         let (facts, key) = (self.host(number), Key::from_variable(key));
@@ -123,6 +136,12 @@ impl Bed {
         plan.into()
     }
 
+    pub(super) fn recording(&self) -> Recording {
+        let mut seen = Recording::from(self.live.clone());
+        seen.evidence.hosts = Some(self.hosts.clone());
+        seen
+    }
+
     pub(super) fn review(&self) -> Review {
         review(&self.plan(), &self.hosts, None)
     }
@@ -131,11 +150,20 @@ impl Bed {
         self.review().findings.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     }
 
+    #[track_caller]
+    pub(super) fn assert_finds(&self, words: &str) {
+        assert!(self.findings().contains(words), "no `{words}` in:\n{}", self.findings());
+    }
+
     /// The new lines of all files.
     pub(super) fn written(&self) -> Vec<String> {
         let changes = self.review().settings.into_iter().flat_map(|member| member.changes);
         changes.map(|change| format!("{}={}", change.key, change.to.unwrap_or_default())).collect()
     }
+}
+
+pub(super) fn codes(findings: &[Finding]) -> String {
+    findings.iter().map(|finding| &*finding.code).collect::<Vec<_>>().join(" ")
 }
 
 fn place() -> Place {

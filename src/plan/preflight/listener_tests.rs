@@ -46,9 +46,9 @@ fn a_member_that_gets_a_name_keeps_its_listeners() {
 #[test]
 fn a_wildcard_is_the_last_resort_and_has_a_warning() {
     let mut bed = renamed(&[]);
-    bed.host(3).stored.as_mut().unwrap().settings.remove(&Key::named("ETCD_LISTEN_PEER_URLS"));
+    bed.stored(3).remove(&Key::named("ETCD_LISTEN_PEER_URLS"));
     assert_eq!(listeners(&bed), ["ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380"]);
-    assert!(bed.findings().contains("W0551: m3 will listen on all addresses"));
+    bed.assert_finds("W0551: m3 will listen on all addresses");
     bed.topology.members[2].host.listen_peer_urls = Urls::observed(&["https://10.0.0.3:2380"]);
     assert!(!bed.findings().contains("W0551"));
 }

@@ -3,7 +3,6 @@
 use super::fixture::Bed;
 use crate::cluster::member::Health;
 use crate::evidence::hosts::DataState;
-use crate::evidence::recording::Recording;
 use crate::plan::make::make;
 use crate::plan::request::Request;
 
@@ -40,7 +39,7 @@ fn a_move_that_would_fail_is_refused() {
     for (fault, words) in faults {
         let mut bed = bed();
         fault(&mut bed);
-        assert!(bed.findings().contains(words), "{words}: {}", bed.findings());
+        bed.assert_finds(words);
     }
 }
 
@@ -61,9 +60,7 @@ fn a_dead_member_moves_if_its_data_was_seen_and_the_others_have_a_quorum() {
             bed.live.members[number - 1].health = Health::Dead;
         }
         bed.host(3).data.state = state;
-        let mut recording = Recording::from(bed.live);
-        recording.evidence.hosts = Some(bed.hosts);
-        let plan = make(&bed.topology, &recording, &Request::default());
+        let plan = make(&bed.topology, &bed.recording(), &Request::default());
         let is_refused = plan.findings.iter().any(|finding| finding.code == "E0212");
         assert_eq!(plan.steps.is_empty(), is_refused);
         is_refused

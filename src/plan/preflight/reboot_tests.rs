@@ -1,6 +1,6 @@
 //! What keeps a host from being rebooted.
 
-use super::fixture::Bed;
+use super::fixture::{Bed, codes};
 use super::review;
 use crate::config::Key;
 use crate::evidence::hosts::Reach;
@@ -8,21 +8,21 @@ use crate::evidence::reboots::{Reboot, Reboots};
 use crate::plan::document::RebootMethod;
 
 /// The codes of the findings about a reboot of the third host, which writes no settings.
-fn codes(mut bed: Bed, change: impl FnOnce(&mut Bed)) -> String {
+fn of_reboot(mut bed: Bed, change: impl FnOnce(&mut Bed)) -> String {
     change(&mut bed);
     let mut plan = bed.plan();
     plan.requires.reboot = Some(RebootMethod::default());
     let review = review(&plan, &bed.hosts, None);
     assert!(review.settings.is_empty());
-    review.findings.iter().map(|finding| &*finding.code).collect::<Vec<_>>().join(" ")
+    codes(&review.findings)
 }
 
 fn of_unit(change: impl FnOnce(&mut Bed)) -> String {
-    codes(Bed::restart(), change)
+    of_reboot(Bed::restart(), change)
 }
 
 fn edit(bed: &mut Bed, key: &Key, value: &str) {
-    bed.host(3).stored.as_mut().unwrap().settings.get_mut(key).unwrap().value = value.to_owned();
+    bed.stored(3).get_mut(key).unwrap().value = value.to_owned();
 }
 
 #[test]
@@ -56,9 +56,9 @@ fn a_member_must_come_back_as_it_is() {
 
 #[test]
 fn a_pod_must_keep_its_version() {
-    assert_eq!(codes(Bed::restart().with_pods(), |_| {}), "");
+    assert_eq!(of_reboot(Bed::restart().with_pods(), |_| {}), "");
     let newer = |bed: &mut Bed| edit(bed, &Key::IMAGE, "registry/etcd:3.6.16-0");
-    assert!(codes(Bed::restart().with_pods(), newer).starts_with("E0563"));
+    assert!(of_reboot(Bed::restart().with_pods(), newer).starts_with("E0563"));
 }
 
 #[test]
@@ -81,10 +81,10 @@ fn a_peer_may_be_down_only_while_its_reboot_lasts() {
     bed.host(3).readiness.reach.insert("10.0.0.2:2380".into(), Reach::Refused);
     let mut plan = bed.plan();
     plan.requires.reboot = Some(RebootMethod::default());
-    let codes = |state| {
+    let of_peer = |state| {
         let left = plan.without_begun_reboots(&Reboots([(bed.live.members[1].id, state)].into()));
-        review(&left, &bed.hosts, None).findings.iter().map(|it| &*it.code).collect::<String>()
+        codes(&review(&left, &bed.hosts, None).findings)
     };
-    assert_eq!(codes(Reboot::Requested { boot: None, started_at: None }), "");
-    assert_eq!(codes(Reboot::Done), "E0512");
+    assert_eq!(of_peer(Reboot::Requested { boot: None, started_at: None }), "");
+    assert_eq!(of_peer(Reboot::Done), "E0512");
 }

@@ -24,11 +24,11 @@ fn only_the_idle_data_of_a_removed_member_is_renamed() {
     ");
     let listed = Bed::replacement().live.members[0].id;
     for bed in [with_data_of(listed, None), with_data_of(REMOVED, Some(ClusterId(0xbad)))] {
-        assert!(bed.findings().contains("has the data of another member"), "{}", bed.findings());
+        bed.assert_finds("has the data of another member");
     }
     let mut bed = with_data_of(REMOVED, None);
     bed.host(4).process = bed.host(1).process.clone();
-    assert!(bed.findings().contains("still runs on `/data/m4`, as process 7"));
+    bed.assert_finds("still runs on `/data/m4`, as process 7");
     let mut bed = with_data_of(REMOVED, None);
     bed.host(4).doubt = Some("`/etc/crontab` may start etcd".to_owned());
     assert!(bed.findings().starts_with("E0514"), "{}", bed.findings());
@@ -53,5 +53,5 @@ fn a_move_onto_such_data_is_refused() {
     let entry = &mut bed.topology.members[2];
     (entry.name, entry.data) = ("m3".into(), DataPolicy::Copy);
     (bed.hosts.0[2].entry, bed.hosts.0[3].entry) = (None, Some("m3".into()));
-    assert!(bed.findings().contains("has the data of another member"), "{}", bed.findings());
+    bed.assert_finds("has the data of another member");
 }

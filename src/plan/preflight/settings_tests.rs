@@ -1,9 +1,8 @@
 //! Which settings a plan writes.
 
-use super::fixture::Bed;
+use super::fixture::{Bed, codes};
 use super::review;
 use crate::config::Key;
-use crate::evidence::recording::Recording;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::request::{ChangeRequest, Request, Task};
 
@@ -82,28 +81,24 @@ fn a_pod_gets_time_to_catch_up_and_its_new_version_by_tag() {
 
     let mut bed = Bed::new("m1 m2 m3").with_pods();
     bed.topology.cluster.version = "3.5.31".parse().ok();
-    assert!(bed.findings().contains("crictl pull registry/etcd:3.5.31-0"), "{}", bed.findings());
+    bed.assert_finds("crictl pull registry/etcd:3.5.31-0");
     for number in 1..=3 {
         bed.host(number).readiness.images = Some(vec!["registry/etcd:3.5.31-1".to_owned()]);
     }
     assert_eq!(bed.findings(), "");
     assert_eq!(bed.written(), ["image=registry/etcd:3.5.31-1"; 3]);
     bed.host(1).readiness.images = None;
-    assert!(bed.findings().contains("install `crictl` there"));
+    bed.assert_finds("install `crictl` there");
 }
 
 #[test]
 fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let mut bed = Bed::new("m1 m2 m3");
+    let task = Task::Change(ChangeRequest { sync_settings: true, ..ChangeRequest::default() });
+    let request = Request { task, ..Request::default() };
     let restarts = |bed: &Bed| {
-        let mut recording = Recording::from(bed.live.clone());
-        recording.evidence.hosts = Some(bed.hosts.clone());
-        let task = Task::Change(ChangeRequest { sync_settings: true, ..ChangeRequest::default() });
-        SettingsSync::new(&bed.topology, &recording, &Request { task, ..Request::default() })
-            .restarts
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
+        let sync = SettingsSync::new(&bed.topology, &bed.recording(), &request);
+        sync.restarts.iter().map(ToString::to_string).collect::<Vec<_>>()
     };
     bed.ask_for("GOGC", "50");
     assert_eq!(bed.findings().matches("W0515").count(), 3);
@@ -112,7 +107,7 @@ fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
 
     // The run died between the write and the restart of m1, and somebody has edited the file of m2.
     bed.host(1).process.as_mut().unwrap().settings.as_mut().unwrap().remove("GOGC");
-    bed.host(2).stored.as_mut().unwrap().settings.remove("GOGC");
+    bed.stored(2).remove("GOGC");
     assert_eq!(restarts(&bed), ["m1", "m2"]);
     // The process of m3 is older than its configuration file.
     bed.host(3).process.as_mut().unwrap().settings = None;
@@ -128,18 +123,15 @@ fn only_approved_settings_are_written() {
     bed.store(3, "GOGC", "100");
     bed.ask_for("GOGC", "50");
     let approved = bed.review().settings;
-    let codes = |bed: &Bed| {
-        let findings = review(&bed.plan(), &bed.hosts, Some(&approved)).findings;
-        findings.into_iter().map(|finding| finding.code).collect::<Vec<_>>().join(" ")
-    };
-    assert_eq!(codes(&bed), "");
+    let found = |bed: &Bed| codes(&review(&bed.plan(), &bed.hosts, Some(&approved)).findings);
+    assert_eq!(found(&bed), "");
     bed.store(3, "GOGC", "75");
-    assert_eq!(codes(&bed), "E0422");
+    assert_eq!(found(&bed), "E0422");
     // An earlier run has already written the setting.
     bed.store(3, "GOGC", "50");
-    assert_eq!(codes(&bed), "");
+    assert_eq!(found(&bed), "");
     bed.store(3, Key::NAME.as_str(), "other");
-    assert_eq!(codes(&bed), "E0422");
+    assert_eq!(found(&bed), "E0422");
 }
 
 #[test]
@@ -147,7 +139,6 @@ fn a_running_etcd_vouches_only_for_its_own_values() {
     let mut bed = Bed::restart();
     bed.store(3, "ETCD_MAX_WALS", "5k");
     assert_eq!(bed.findings(), "");
-    bed.host(3).stored.as_mut().unwrap().settings.get_mut("ETCD_MAX_WALS").unwrap().value =
-        "6k".into();
-    assert!(bed.findings().contains("must be a whole number"), "{}", bed.findings());
+    bed.stored(3).get_mut("ETCD_MAX_WALS").unwrap().value = "6k".into();
+    bed.assert_finds("must be a whole number");
 }

@@ -11,7 +11,6 @@ use crate::evidence::hosts::{
     Certificate, DataState, FileState, HostFacts, KeyPair, Listener, Owner, Reach, Starter,
     Supervisor, Unit,
 };
-use crate::evidence::recording::Recording;
 use crate::plan::make::make;
 use crate::plan::request::{Request, Task};
 use crate::topology::SettingsPolicy;
@@ -65,12 +64,8 @@ const OF_ANY_START: [Fault; 24] = [
     },
     |bed, at| drop(bed.host(at).readiness.reach.insert("10.0.0.1:2380".into(), Reach::Refused)),
     |bed, at| {
-        drop(
-            bed.host(1)
-                .readiness
-                .reach
-                .insert(format!("10.0.0.{at}:2380"), Reach::Failed("timed out".into())),
-        );
+        let failed = Reach::Failed("timed out".into());
+        bed.host(1).readiness.reach.insert(format!("10.0.0.{at}:2380"), failed);
     },
 ];
 
@@ -81,7 +76,7 @@ const OF_A_RESTART: [Fault; 8] = [
     |bed, at| *file(bed.host(at)) = FileState::Empty,
     |bed, at| *file(bed.host(at)) = FileState::Readable,
     |bed, at| certificate(bed.host(at)).names = vec!["10.0.0.9".to_owned()],
-    |bed, at| drop(bed.host(at).stored.as_mut().unwrap().settings.remove("ETCD_PEER_CERT_FILE")),
+    |bed, at| drop(bed.stored(at).remove("ETCD_PEER_CERT_FILE")),
     |bed, at| bed.store(at, "ETCD_LISTEN_METRICS_URLS", "http://10.0.0.9:2381"),
 ];
 
@@ -116,8 +111,7 @@ fn every_fault_is_refused_with_its_cause() {
 
 #[test]
 fn a_step_is_judged_on_the_host_that_the_earlier_steps_leave() {
-    let mut bed = Bed::new("m1 m2 m3");
-    bed.requests.replace.insert("m3".into());
+    let mut bed = Bed::replacement_in_place();
     let listener =
         Listener { address: "10.0.0.3".into(), port: 2380, program: "etcd".into(), pid: Some(7) };
     bed.host(3).readiness.listeners.push(listener.clone());
@@ -127,11 +121,8 @@ fn a_step_is_judged_on_the_host_that_the_earlier_steps_leave() {
     // Neither `stop` nor `wipe` removes a process or data that does not belong to the old member.
     bed.host(3).readiness.listeners.push(Listener { pid: Some(8), ..listener });
     bed.host(3).data.owner = bed.host(1).data.owner;
-    let findings = bed.findings();
-    assert!(
-        findings.contains("listens on port 2380") && findings.contains("data of another member"),
-        "{findings}"
-    );
+    bed.assert_finds("listens on port 2380");
+    bed.assert_finds("data of another member");
 }
 
 #[test]
@@ -165,7 +156,7 @@ fn data_stays_while_something_may_start_etcd() {
     assert!(bed.findings().starts_with("W0512"));
     bed.topology.policy.wipe_removed = true;
     assert!(bed.findings().starts_with("E0514"));
-    assert!(bed.findings().contains("`sudo touch /data/m3/member/supervisor-disabled`"));
+    bed.assert_finds("`sudo touch /data/m3/member/supervisor-disabled`");
     bed.host(3).doubt = None;
     assert_eq!(bed.findings(), "");
     bed.host(3).other_starters.push(Starter::Manifest("/rke2/etcd.yaml".to_owned()));
@@ -178,9 +169,7 @@ fn a_cluster_is_not_destroyed_while_something_may_start_a_member() {
     bed.topology.cluster.id = Some(bed.live.cluster_id);
     bed.host(2).doubt = Some("app.service starts etcd.service".to_owned());
     let request = Request { task: Task::Destroy, allow_outage: true, ..Request::default() };
-    let mut seen = Recording::from(bed.live.clone());
-    seen.evidence.hosts = Some(bed.hosts.clone());
-    let plan = make(&bed.topology, &seen, &request);
+    let plan = make(&bed.topology, &bed.recording(), &request);
     assert!(!plan.applyable && plan.findings[0].code == "E0514", "{:?}", plan.findings);
 }
 
@@ -213,7 +202,7 @@ fn a_wrapper_is_started_where_its_owner_makes_the_settings() {
 fn data_does_not_land_in_the_root_directory() {
     let mut bed = Bed::replacement();
     (1..=3).for_each(|number| bed.store(number, "ETCD_DATA_DIR", ""));
-    assert!(bed.findings().contains("etcd would use `/m4.etcd`"), "{}", bed.findings());
+    bed.assert_finds("etcd would use `/m4.etcd`");
     bed.topology.members[2].host.data_dir = Some("/data/m4".to_owned());
     assert_eq!(bed.findings(), "");
 }
@@ -229,10 +218,9 @@ fn a_member_that_is_cut_off_does_not_block_its_replacement() {
 
 #[test]
 fn data_that_no_wipe_would_touch_is_refused_before_its_member_is_removed() {
-    let mut bed = Bed::new("m1 m2 m3");
-    bed.requests.replace.insert("m3".into());
+    let mut bed = Bed::replacement_in_place();
     (bed.host(3).data.state, bed.host(3).data.owner) = (DataState::Unreadable, None);
-    assert!(bed.findings().contains("has a log that cannot be read"), "{}", bed.findings());
+    bed.assert_finds("has a log that cannot be read");
 }
 
 #[test]
@@ -242,11 +230,7 @@ fn a_member_that_no_step_starts_is_checked_too() {
     assert!(bed.findings().starts_with("W0520: `10.0.0.1`: `/pki/node1.pem` is not there"));
     let mut bed = Bed::restart();
     (bed.host(1).data.state, bed.host(1).data.owner) = (DataState::Empty, None);
-    assert!(
-        bed.findings().contains("m1 runs, and `/data/m1` does not have its data"),
-        "{}",
-        bed.findings()
-    );
+    bed.assert_finds("m1 runs, and `/data/m1` does not have its data");
 }
 
 #[test]

@@ -59,16 +59,16 @@ fn what_another_member_lacks_forbids_a_restart() {
     let between = Certificate { subject: ca("between", 0).subject, ..signed_by("old", 99) };
     let chain = Certificate { following: vec![between], ..signed_by("between", 200) };
     chained.host(1).readiness.files.insert("/pki/node1.pem".into(), FileState::Certificate(chain));
-    assert!(chained.findings().contains("`CN=ca` in `/pki/node1.pem` of m1 has expired"));
+    chained.assert_finds("`CN=ca` in `/pki/node1.pem` of m1 has expired");
 
     let mut expired = bed("/old-ca");
     let old = FileState::Certificate(signed_by("old", 99));
     expired.host(1).readiness.files.insert("/pki/node1.pem".into(), old);
-    assert!(expired.findings().contains("`/pki/node1.pem` of m1 has expired"));
+    expired.assert_finds("`/pki/node1.pem` of m1 has expired");
 
     let mut bare = bed("/old-ca");
     bare.store(2, "ETCD_PEER_CERT_FILE", "");
-    assert!(bare.findings().contains("m2 runs without `ETCD_PEER_CERT_FILE`"));
+    bare.assert_finds("m2 runs without `ETCD_PEER_CERT_FILE`");
 }
 
 #[test]

@@ -24,8 +24,7 @@ fn codes(bed: &Bed) -> Vec<String> {
 
 fn store_flag(bed: &mut Bed, name: &'static str, value: &str) {
     bed.store(1, name, value);
-    let stored = &mut bed.host(1).stored.as_mut().unwrap().settings;
-    stored.get_mut(&Key::named(name)).unwrap().place.syntax = Syntax::ExecStart;
+    bed.stored(1).get_mut(&Key::named(name)).unwrap().place.syntax = Syntax::ExecStart;
 }
 
 #[test]
@@ -38,7 +37,7 @@ fn a_removed_flag_is_refused_and_a_removed_variable_is_told() {
         bed.store(3, "ETCD_V2_DEPRECATION", "not-yet");
         assert_eq!(codes(&bed), ["E0526", "E0526", "W0526"], "{}", bed.findings());
         for name in ["ETCD_ENABLE_V2", "ETCD_PROXY", "ETCD_V2_DEPRECATION"] {
-            assert!(bed.findings().contains(&format!("`{name}: \"\"`")), "{}", bed.findings());
+            bed.assert_finds(&format!("`{name}: \"\"`"));
             bed.ask_for(name, "");
         }
         assert_eq!(codes(&bed), [""; 0]);
@@ -55,7 +54,7 @@ fn an_experimental_flag_is_told_its_successor() {
         ("INITIAL_CORRUPT_CHECK", "ETCD_FEATURE_GATES", "InitialCorruptCheck=true"),
         ("WATCH_PROGRESS_NOTIFY_INTERVAL", "ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s"),
     ] {
-        assert!(bed.findings().contains(&format!("`{new}: \"{value}\"`")), "{}", bed.findings());
+        bed.assert_finds(&format!("`{new}: \"{value}\"`"));
         bed.ask_for(&format!("ETCD_EXPERIMENTAL_{old}"), "");
         bed.ask_for(new, value);
     }
@@ -76,7 +75,7 @@ fn no_start_skips_a_minor_version() {
 
     let mut bed = Bed::replacement();
     bed.host(4).readiness.version = "3.7.3".parse().ok();
-    assert!(bed.findings().contains("m4 must run etcd 3.5.30"), "{}", bed.findings());
+    bed.assert_finds("m4 must run etcd 3.5.30");
     bed.host(4).readiness.version = "3.6.16".parse().ok();
     assert_eq!(codes(&bed), ["W0527"], "{}", bed.findings());
 }
@@ -113,7 +112,7 @@ fn a_flag_that_the_older_etcd_lacks_is_refused_with_its_older_form() {
             ("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true"),
             ("ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s"),
         ] {
-            assert!(bed.findings().contains(&format!("`{name}: \"{value}\"`")));
+            bed.assert_finds(&format!("`{name}: \"{value}\"`"));
             bed.ask_for(name, value);
         }
         for (name, _) in flags {
