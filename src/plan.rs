@@ -215,6 +215,11 @@ impl Plan {
         self.steps.iter().filter(move |step| step.action.member == *member)
     }
 
+    /// Whether any step is of this kind.
+    pub(crate) fn has_step<'s>(&'s self, is_meant: impl Fn(Op<'s>) -> bool) -> bool {
+        self.steps.iter().map(Step::op).any(is_meant)
+    }
+
     /// The entry of the file that a change is about.
     pub fn wanted(&self, change: &Change) -> Option<&MemberSpec> {
         self.topology.member(change.entry.as_ref()?)

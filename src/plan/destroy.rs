@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::{Finding, code, permit};
+use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -60,24 +61,18 @@ pub(super) fn propose(
 
 /// Returns the id of the cluster that the file means.
 fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
-    let name = &draft.topology.cluster.name;
-    let id = draft.topology.cluster.id.ok_or_else(|| {
+    let Topology { cluster, members, .. } = &draft.topology;
+    let (name, answering) = (&cluster.name, draft.base.cluster_id.known());
+    let id = cluster.id.ok_or_else(|| {
         Finding::refusal("E0546", "`--destroy` needs `cluster.id` in the file")
-            .details(
-                draft
-                    .base
-                    .cluster_id
-                    .known()
-                    .map(|id| format!("the cluster that answers has the id {id}")),
-            )
+            .details(answering.map(|id| format!("the cluster that answers has the id {id}")))
             .help("make sure that it is the right cluster, and write its id into the file")
     });
-    let protected = draft.topology.members.iter().filter(|entry| entry.protect).map(
-        |MemberSpec { name, .. }| {
+    let protected =
+        members.iter().filter(|entry| entry.protect).map(|MemberSpec { name, .. }| {
             Finding::refusal("E0207", format!("{name} is protected, and would be stopped for good"))
                 .help(format!("keep {name} as it is, or delete `protect: true` from it"))
-        },
-    );
+        });
     let outage = (!draft.limits.allow_outage).then(|| {
         Finding::refusal("E0311", format!("destroying `{name}` stops all reads and writes"))
             .help("accept the outage: `--allow-outage`")
@@ -88,14 +83,10 @@ fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
 
 /// A file that differs from the cluster would leave a member running, or name a host that is not the cluster's.
 fn check_members_match(topology: &Topology, live: &Observation) -> Result<(), Finding> {
-    let unwritten = live
-        .members
-        .iter()
-        .filter(|member| topology.members.iter().all(|entry| entry.peer_urls != member.peer_urls));
-    let unlisted = topology
-        .members
-        .iter()
-        .filter(|entry| live.members.iter().all(|member| entry.peer_urls != member.peer_urls));
+    let is_in_file = |urls: &Urls| topology.members.iter().any(|entry| entry.peer_urls == *urls);
+    let is_listed = |urls: &Urls| live.members.iter().any(|member| member.peer_urls == *urls);
+    let unwritten = live.members.iter().filter(|member| !is_in_file(&member.peer_urls));
+    let unlisted = topology.members.iter().filter(|entry| !is_listed(&entry.peer_urls));
     let finding = Finding::refusal(
         "E0546",
         "the members of the cluster do not match the members in the file",
@@ -137,14 +128,10 @@ fn on_disks(
         let runs =
             found().any(|(_, disk)| disk.member == listed.id && disk.state == DiskState::Runs);
         LiveMember {
-            id: listed.id,
             name: listed.name.clone().or_else(|| Some(entry?.name.clone())),
-            peer_urls: listed.peer_urls.clone(),
-            client_urls: listed.client_urls.clone(),
-            role: listed.role,
             // A member that is down may still be enabled, so it does not count as stopped.
             health: if runs { Health::Unknown } else { Health::Dead },
-            ..LiveMember::default()
+            ..listed.into()
         }
     });
     let mut members: Vec<_> = members.collect();

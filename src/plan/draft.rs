@@ -106,7 +106,7 @@ impl Draft {
         let is_new_maintenance =
             |op: Op<'_>| op.channel() == Channel::Maintenance && !matches!(op, Op::Backup { .. });
         self.requires = Requirements {
-            maintenance: self.steps.iter().map(Step::op).any(is_new_maintenance),
+            maintenance: self.has_step(is_new_maintenance),
             downgrade: self.controls_downgrade(),
             destroy: self.purpose() == Purpose::Destroy,
             force_new_cluster: self.survivor().is_some(),

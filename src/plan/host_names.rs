@@ -53,7 +53,7 @@ pub(super) fn listens_everywhere(member: &Name) -> Finding {
 /// Warns if a step gives `0.0.0.0` to a driver that does not read the host's listeners.
 pub(super) fn listens_wider(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan.wanted(change).filter(|entry| entry.guessed_listeners().next().is_some())?;
-    plan.steps.iter().find(|step| step.action.member == entry.name && step.op().starts())?;
+    plan.steps_of(&entry.name).find(|step| step.op().starts())?;
     let kept = plan.live(change).filter(|_| !change.arrives());
     match plan.topology.driver.kind {
         DriverKind::Ssh => return None,

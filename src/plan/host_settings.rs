@@ -56,7 +56,7 @@ impl StartSettings {
         }
         secret::withhold(&mut values);
         translate_directories(&mut values, facts);
-        let model = model.filter(|_| job.is_new() || job.is_restored());
+        let model = model.filter(|_| job.arrives());
         let inherited =
             model.map_or_else(|| facts.defaults.clone(), |model| model.inherited(facts));
         values.extend(listeners::merged(job, facts, &inherited));

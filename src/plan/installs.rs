@@ -9,7 +9,7 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::evidence::installs::Installs;
 use crate::plan::Step;
-use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::job::Job;
@@ -90,6 +90,6 @@ impl Document {
     fn moves(&self, member: &Name) -> bool {
         self.changes
             .iter()
-            .any(|change: &Change| change.member == *member && change.kind == ChangeKind::Move)
+            .any(|change| change.member == *member && change.kind == ChangeKind::Move)
     }
 }

@@ -94,19 +94,16 @@ impl Job {
 
     /// The job for an action: a step of the plan, or the rollback of a member's join or move.
     pub(crate) fn for_action(plan: &Document, action: &Action, live: &Observation) -> Option<Self> {
-        let is_move = |step: &&Step| {
-            step.action.member == action.member && matches!(step.op(), Op::MoveData { .. })
-        };
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
             return Self::for_step(plan, step, live);
         }
         if let Op::Stop { .. } = action.op() {
-            let is_join = |step: &&Step| step.action.member == action.member && plan.is_join(step);
-            let join = plan.steps.iter().find(is_join)?;
+            let join = plan.steps_of(&action.member).find(|step| plan.is_join(step))?;
             return Self::for_step(plan, &Step { action: action.clone(), ..join.clone() }, live);
         }
-        let (step, task) = (plan.steps.iter().find(is_move)?, action.host_task()?);
-        let job = Self { task, ..Self::for_step(plan, step, live)? };
+        let is_move = |step: &&Step| matches!(step.op(), Op::MoveData { .. });
+        let step = plan.steps_of(&action.member).find(is_move)?;
+        let job = Self { task: action.host_task()?, ..Self::for_step(plan, step, live)? };
         let before = plan.base.member(step.member_id?)?;
         let entry = job.entry.as_ref();
         let entry = entry.map(|entry| entry.before_move(before, job.place(), &plan.topology));
@@ -211,6 +208,11 @@ impl Job {
     /// Whether the job's member is the first one of a restored cluster. The host may never have had a member.
     pub(crate) fn is_restored(&self) -> bool {
         !self.is_new() && matches!(self.kind, JobKind::Restore { .. })
+    }
+
+    /// Whether the plan puts the member's data onto the job's host.
+    pub(crate) fn arrives(&self) -> bool {
+        self.is_new() || self.is_restored()
     }
 
     /// Whether the job is part of a recovery that replaces the cluster.

@@ -7,6 +7,7 @@ use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::installs::Installs;
 use crate::plan::change::Restarts;
+use crate::plan::diff::pair::as_member;
 use crate::plan::draft::Draft;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::{ChangeRequest, Request};
@@ -26,14 +27,7 @@ pub(super) fn joins(
     topology.policy.backup_dir = None;
     let is_first = |spec: &&mut MemberSpec| spec.name == first.name;
     topology.members.iter_mut().filter(is_first).for_each(|spec| spec.role = Role::Voter);
-    let alone = LiveMember {
-        id,
-        name: Some(first.name.clone()),
-        peer_urls: first.peer_urls.clone(),
-        client_urls: first.client_urls.clone(),
-        health: Health::Healthy,
-        ..LiveMember::default()
-    };
+    let alone = LiveMember { health: Health::Healthy, ..as_member(first, id) };
     let cluster = Observation { leader: Some(id), members: vec![alone], ..Observation::default() };
     let mut draft = Draft::new(&topology, &cluster, &Request::default());
     let none = Restarts { drifted: &BTreeSet::new(), untried: &Installs::default() };

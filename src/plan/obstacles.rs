@@ -175,9 +175,17 @@ impl Start<'_> {
         Finding::refusal("E0512", format!("`{}`: {problem}", self.host()))
     }
 
+    fn warning(&self, code: &'static str, problem: impl Display) -> Finding {
+        Finding::warning(code, format!("`{}`: {problem}", self.host()))
+    }
+
     fn get(&self, setting: &str) -> Option<&str> {
         self.values.get(setting).map(String::as_str)
     }
+}
+
+pub(super) fn as_warning(code: &'static str, finding: Finding) -> Finding {
+    Finding { severity: Severity::Warning, code: code.into(), ..finding }
 }
 
 /// Warns about missing facts. A check passes when its facts are missing, so the operator must be told.

@@ -13,7 +13,7 @@ mod side_effects;
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::cluster::action::DataLocation;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
@@ -28,7 +28,7 @@ use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
-use crate::plan::obstacles::{self, Cause, Occasion, Start, obstacles};
+use crate::plan::obstacles::{self, Cause, Occasion, Start, as_warning, obstacles};
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::Purpose;
@@ -224,26 +224,23 @@ impl Reviewer<'_> {
         } else {
             format!("start the member with the file's settings: `--restart {name}`")
         };
-        let differs =
-            (!from_file.is_empty() && !is_started && !self.plan.is_refused()).then(|| {
-                Finding::warning(
-                    code::OTHER_SETTINGS,
-                    format!("the settings of {name} differ from the file"),
-                )
-                .details(from_file)
-                .help(help)
-            });
-        let pending = (!pending.is_empty()).then(|| {
+        let mut findings = Vec::new();
+        if !from_file.is_empty() && !is_started && !self.plan.is_refused() {
+            let message = format!("the settings of {name} differ from the file");
+            let differs = Finding::warning(code::OTHER_SETTINGS, message);
+            findings.push(differs.details(from_file).help(help));
+        }
+        if !pending.is_empty() {
             let message = format!("the settings of {name} were changed after it started");
-            Finding::warning("W0516", message).details(pending)
-        });
-        let is_unknown = facts.settings().is_none() && !entry.host.env.is_empty() && !is_started;
-        let unknown = is_unknown.then(|| {
-            Finding::warning("W0514", format!("the settings of {name} were not compared")).detail(
+            findings.push(Finding::warning("W0516", message).details(pending));
+        }
+        if facts.settings().is_none() && !entry.host.env.is_empty() && !is_started {
+            let message = format!("the settings of {name} were not compared");
+            findings.push(Finding::warning("W0514", message).detail(
                 "etcdplan found neither stored settings nor a running process for this member",
-            )
-        });
-        [differs, pending, unknown].into_iter().flatten().collect()
+            ));
+        }
+        findings
     }
 
     /// A dead member's disk may be the last copy of the original cluster, if a second one has replaced it.
@@ -302,7 +299,7 @@ impl Reviewer<'_> {
         findings: &mut Vec<Finding>,
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
-        let entry = job.entry.as_ref().filter(|_| job.is_new() || job.is_restored());
+        let entry = job.entry.as_ref().filter(|_| job.arrives());
         let model = entry
             .and_then(|entry| SettingsSource::choose(entry, &plan.topology, &plan.base, hosts));
         let wanted = StartSettings::new(job, facts, model.as_ref());
@@ -386,10 +383,6 @@ impl Reviewer<'_> {
         };
         site.facts().map_err(Clone::clone)
     }
-}
-
-fn as_warning(code: &'static str, finding: Finding) -> Finding {
-    Finding { severity: Severity::Warning, code: code.into(), ..finding }
 }
 
 #[cfg(test)]

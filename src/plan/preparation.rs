@@ -200,8 +200,7 @@ impl Plan {
         if !self.topology.driver.capabilities().streams_data {
             return None;
         }
-        let mut own = self.steps.iter().filter(|step| step.action.member == *member);
-        own.find(|step| matches!(step.op(), Op::MoveData { .. }))
+        self.steps_of(member).find(|step| matches!(step.op(), Op::MoveData { .. }))
     }
 
     /// What an action needs the members' hashes for.

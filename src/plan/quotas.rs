@@ -20,7 +20,6 @@ pub(super) fn too_small(plan: &Document, change: &Change) -> Option<Finding> {
     // A full cluster can still restart or replace a member with the quota that it has.
     let present = own.and_then(|own| own.quota).or(others);
     let is_usual = present.is_some_and(|present| quota >= present);
-    let severity = if quota < size && !is_usual { Severity::Refusal } else { Severity::Warning };
     let enough = others.filter(|others| *others >= size).unwrap_or(Size(4 * size.0)).0;
     let message = format!("{} would have a quota of {quota} for its database", entry.name);
     let is_default = entry.host.env.get(QUOTA).is_none_or(String::is_empty);
@@ -28,12 +27,11 @@ pub(super) fn too_small(plan: &Document, change: &Change) -> Option<Finding> {
         .details(is_default.then_some("that is etcd's default, because the file sets no quota"))
         .detail(format!("the database has {size}, and all members should have the same quota"))
         .help(format!("write `{QUOTA}: \"{enough}\"` into `host.env`"));
-    let finding = if severity == Severity::Refusal {
-        finding.help("to make the database smaller first: `etcdplan apply -f FILE --free-space`")
-    } else {
-        finding
-    };
-    (quota < size || is_less).then_some(Finding { severity, ..finding })
+    if quota < size && !is_usual {
+        let help = "to make the database smaller first: `etcdplan apply -f FILE --free-space`";
+        return Some(finding.help(help));
+    }
+    (quota < size || is_less).then_some(Finding { severity: Severity::Warning, ..finding })
 }
 
 /// The quota with which a step starts its member. `None`: there is no limit, or the host's own setting counts.

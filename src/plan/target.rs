@@ -57,20 +57,12 @@ pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Opt
         (finding, listening.iter().collect())
     } else {
         // A plan that continues an apply may still have to stop the process of a removed member.
-        let stops_there = |url: &Url| {
-            draft
-                .steps
-                .iter()
-                .any(|step| matches!(step.op(), Op::Stop { at } if at.host == url.host()))
-        };
+        let stops_there =
+            |url: &Url| draft.has_step(|op| matches!(op, Op::Stop { at } if at.host == url.host()));
         let starts_there = |url: &Url| {
-            let mut started = draft.steps.iter().filter(|step| step.op().starts());
-            started.any(|step| {
-                let entry = draft.topology.member(&step.action.member);
-                entry.is_some_and(|entry| {
-                    entry.peer_urls.contains(url) || entry.client_urls.contains(url)
-                })
-            })
+            let started = draft.steps.iter().filter(|step| step.op().starts());
+            let mut entries = started.filter_map(|step| draft.topology.member(&step.action.member));
+            entries.any(|entry| entry.peer_urls.contains(url) || entry.client_urls.contains(url))
         };
         let finding = Finding::warning(
             "W0542",

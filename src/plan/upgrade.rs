@@ -2,6 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
+use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
@@ -11,18 +12,18 @@ use crate::safety::client_changes;
 
 /// The findings about a plan's change of version, if it has one. The rule book judges each of its steps.
 pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
+    let Some(to) = plan.topology.cluster.version.filter(|_| plan.has_step(Op::starts)) else {
+        return Vec::new();
+    };
     let mut findings = Vec::new();
-    let starts = plan.steps.iter().any(|step| step.op().starts());
-    if let Some(to) = plan.topology.cluster.version.filter(|_| starts) {
-        findings.extend(client_changes::crossed(&plan.base, features, to));
-    }
+    findings.extend(client_changes::crossed(&plan.base, features, to));
     if let Some((from, to)) = plan.upgrade() {
         if crosses(from, to, NEW_AUTHENTICATION) {
             findings.push(mixed_authentication(features.authentication));
         }
         findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
     }
-    findings.extend(removed_variables(plan));
+    findings.extend(removed_variables(plan, to));
     findings
 }
 
@@ -47,7 +48,7 @@ impl Plan {
         let to = self.topology.cluster.version.filter(|to| from.is_minor_before(*to))?;
         // The members of a restored cluster have no log of the old version.
         let keeps_cluster = self.goal().id == self.base.cluster_id;
-        (keeps_cluster && self.steps.iter().any(|step| step.op().starts())).then_some((from, to))
+        (keeps_cluster && self.has_step(Op::starts)).then_some((from, to))
     }
 }
 
@@ -83,13 +84,11 @@ fn raft_snapshots(Version { major, minor, .. }: Version) -> Finding {
 }
 
 /// The variables of the file that its version lacks, whether that version is newer or older than the one that runs.
-fn removed_variables(plan: &Plan) -> Vec<Finding> {
+fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
     // A driver that probes the hosts sees all settings, and the checks of the hosts judge those.
-    let is_judged = plan.topology.driver.capabilities().probes_hosts;
-    let starts = plan.steps.iter().any(|step| step.op().starts());
-    let Some(to) = plan.topology.cluster.version.filter(|_| starts && !is_judged) else {
+    if plan.topology.driver.capabilities().probes_hosts {
         return Vec::new();
-    };
+    }
     let running = plan.base.members.iter().filter_map(|member| member.version);
     let from = running.filter(|version| *version != to).min();
     let variables = plan.topology.members.iter().flat_map(|entry| &entry.host.env);

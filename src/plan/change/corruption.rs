@@ -46,6 +46,6 @@ impl Plan {
     /// Whether the plan has a step that disarms the CORRUPT alarm. Otherwise, a removal disarms the alarms of its
     /// member.
     pub(crate) fn disarms_corruption(&self) -> bool {
-        self.steps.iter().any(|step| matches!(step.op(), Op::Disarm { alarm: AlarmKind::Corrupt }))
+        self.has_step(|op| op == Op::Disarm { alarm: AlarmKind::Corrupt })
     }
 }

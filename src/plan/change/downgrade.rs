@@ -72,7 +72,7 @@ pub(super) fn check_moves(plan: &Plan, first: Op<'_>, untried: &Installs) -> Res
         return Ok(());
     }
     let moves = plan.changes.iter().filter(|change| change.kind == ChangeKind::Move);
-    let mut members = moves.filter_map(|change| plan.base.member(change.member_id?));
+    let mut members = moves.filter_map(|change| plan.live(change));
     let Some(member) = members.find(|member| untried.of(member).is_some()) else { return Ok(()) };
     let why =
         format!("{member} moves, and the hook `install` may have left the older etcd on its host");
@@ -94,7 +94,7 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried:
     let reinstalls = |step: &Step| {
         // The steps do not have their members' ids yet.
         let change = plan.changes.iter().find(|change| change.member == step.action.member);
-        let member = change.and_then(|change| plan.base.member(change.member_id?));
+        let member = change.and_then(|change| plan.live(change));
         first == Op::CancelDowngrade
             && step.op().restarts()
             && member.and_then(|member| untried.of(member)).is_some()
@@ -129,6 +129,6 @@ impl Plan {
 
     /// Whether a step enables or cancels a downgrade.
     pub(crate) fn controls_downgrade(&self) -> bool {
-        self.steps.iter().any(|step| step.op().controls_downgrade())
+        self.has_step(Op::controls_downgrade)
     }
 }

@@ -36,6 +36,12 @@ pub fn fits(wanted: &MemberSpec, live: &LiveMember) -> bool {
     CRITERIA.iter().any(|(_, fits)| fits(wanted, live))
 }
 
+/// A voter of unknown health, with the name and the URLs of an entry.
+pub(crate) fn as_member(entry: &MemberSpec, id: MemberId) -> LiveMember {
+    let MemberSpec { name, peer_urls, client_urls, .. } = entry.clone();
+    LiveMember { id, name: Some(name), peer_urls, client_urls, ..LiveMember::default() }
+}
+
 /// Pairs entries with live members regardless of their order, or reports every ambiguity.
 pub fn pair<'a>(
     topology: &'a Topology,

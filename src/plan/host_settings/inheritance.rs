@@ -6,7 +6,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::{Key, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, HostIdentity, Hosts, Owner, Site, Supervisor};
 use crate::evidence::secret;
-use crate::plan::diff::pair::fits;
+use crate::plan::diff::pair::{as_member, fits};
 use crate::plan::host_settings::{LISTENERS, Renaming, urls};
 use crate::topology::{MemberSpec, Topology, identity};
 
@@ -159,11 +159,6 @@ impl<'a> SettingsSource<'a> {
         });
         text.map_or_else(|| url.clone(), |text| Url::observed(&text))
     }
-}
-
-fn as_member(entry: &MemberSpec, id: MemberId) -> LiveMember {
-    let MemberSpec { name, peer_urls, client_urls, .. } = entry.clone();
-    LiveMember { id, name: Some(name), peer_urls, client_urls, ..LiveMember::default() }
 }
 
 /// Whether the host was configured for a member of a cluster. The defaults of a package only use localhost.

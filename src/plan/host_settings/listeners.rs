@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::Health;
 use crate::config::{Key, Values};
-use crate::evidence::hosts::{HostFacts, HostIdentity, covers, has_other_scheme};
+use crate::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
 
 const PEERS: Key = Key::named("ETCD_LISTEN_PEER_URLS");
@@ -55,16 +55,7 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
         let works = is_default
             && side.before == Some(side.advertised)
             && live.is_some_and(|live| live.health == Health::Healthy);
-        let wanted = if is_default { side.narrowed(&present, facts) } else { side.wanted.clone() };
-        let value = if works {
-            present
-        } else {
-            Side { wanted: &wanted, key: side.key.clone(), ..side }.merge(
-                &present,
-                is_default,
-                &facts.machine,
-            )
-        };
+        let value = if works { present } else { side.merge(&present, is_default, facts) };
         merged.insert(side.key, value.to_string());
     }
     merged
@@ -117,15 +108,17 @@ impl Side<'_> {
         if chosen.is_empty() { listened } else { chosen }
     }
 
-    fn merge(&self, present: &Urls, is_default: bool, machine: &HostIdentity) -> Urls {
+    fn merge(&self, present: &Urls, is_default: bool, facts: &HostFacts) -> Urls {
+        let needed = &if is_default { self.narrowed(present, facts) } else { self.wanted.clone() };
+        let machine = &facts.machine;
         let is_dropped = |url: &Url| {
-            self.before.is_some_and(|before| before.contains(url)) && !self.wanted.contains(url)
+            self.before.is_some_and(|before| before.contains(url)) && !needed.contains(url)
         };
         let usable = present.iter().filter(|url| machine.has_address(url.host()));
         let mut kept: Vec<Url> = usable.filter(|url| !is_dropped(url)).cloned().collect();
-        kept.retain(|url| is_default || !has_other_scheme(url, self.wanted));
+        kept.retain(|url| is_default || !has_other_scheme(url, needed));
         let mut added = Vec::new();
-        for wanted in self.wanted {
+        for wanted in needed {
             // If the advertised URL has a host name or is behind NAT, the default listen URL is only a guess.
             let is_guess =
                 is_default && (wanted.is_wildcard() || !machine.has_address(wanted.host()));
@@ -136,7 +129,7 @@ impl Side<'_> {
                         && (url.scheme(), url.port()) == (wanted.scheme(), wanted.port()))
             };
             if !kept.iter().any(serves) {
-                kept.retain(|url| !collides(url, wanted) || self.wanted.contains(url));
+                kept.retain(|url| !collides(url, wanted) || needed.contains(url));
                 added.push(wanted.clone());
             }
         }

@@ -46,16 +46,11 @@ impl SettingsSync {
             match site.facts() {
                 Ok(facts) if facts.settings().is_none() && !entry.host.env.is_empty() => {
                     let message = format!("the settings of {} were not compared", entry.name);
-                    sync.refusals.push(
-                        Finding::refusal("E0516", message)
-                            .details(
-                                facts
-                                    .not_understood
-                                    .iter()
-                                    .map(|unread| format!("`{}`: {}", unread.file, unread.why)),
-                            )
-                            .help("change the settings manually, then restart the members: `--restart all`"),
-                    );
+                    let why = facts.not_understood.iter();
+                    let refusal = Finding::refusal("E0516", message)
+                        .details(why.map(|unread| format!("`{}`: {}", unread.file, unread.why)))
+                        .help("change the settings manually, then restart the members: `--restart all`");
+                    sync.refusals.push(refusal);
                 }
                 Ok(facts) if Drift::between(entry, facts).from_file.is_empty() => {
                     sync.matching.extend(facts.running().map(|_| live.id));

@@ -15,8 +15,11 @@ pub(super) fn starts_etcd(start: &Start<'_>) -> Vec<Finding> {
     Vec::from_iter(would_not_start(start.job, start.facts))
 }
 
+/// The version of a unit's program is checked as for a restart.
 pub(super) fn keeps_version(start: &Start<'_>) -> Vec<Finding> {
-    Vec::from_iter(image(start.facts).and_then(|next| would_change_version(start.job, next)))
+    let image = start.facts.stored.as_ref().and_then(|stored| stored.get(&Key::IMAGE));
+    let next = image.and_then(image_version);
+    Vec::from_iter(next.and_then(|next| would_change_version(start.job, next)))
 }
 
 pub(super) fn keeps_settings(&Start { job, facts, .. }: &Start<'_>) -> Vec<Finding> {
@@ -43,11 +46,8 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
         }
         // The engine starts the existing container, whatever its file says by now.
         let forced = Key::named("ETCD_FORCE_NEW_CLUSTER");
-        if facts
-            .running()
-            .and_then(|running| running.get(&forced))
-            .is_some_and(|value| !forced.is_same(Some(value), Some("false")))
-        {
+        let value = facts.running().and_then(|running| running.get(&forced));
+        if value.is_some_and(|value| !forced.is_same(Some(value), Some("false"))) {
             return Some(refusal.detail(format!(
                 "`{name}` was made with force-new-cluster, and would begin a separate cluster"
             )));
@@ -59,11 +59,6 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
             .details(units.iter().map(|unit| format!("`{unit}` does not start at boot")))
             .help(format!("on that host: `sudo systemctl enable {}`", shell_words::join(units)))
     })
-}
-
-/// The version of a unit's program is checked as for a restart.
-fn image(facts: &HostFacts) -> Option<Version> {
-    image_version(facts.stored.as_ref()?.get(&Key::IMAGE)?)
 }
 
 pub(crate) fn would_change_version(job: &Job, next: Version) -> Option<Finding> {

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::Finding;
 use crate::base::url::{Scheme, Url, Urls};
 use crate::config::{Credential, Key};
 use crate::evidence::hosts::{Certificate, FileState, KeyPair};
 use crate::evidence::peer_certificates::Lack;
 use crate::plan::host_settings::{files, key_pairs, names_a_file, urls};
-use crate::plan::obstacles::Start;
+use crate::plan::obstacles::{Start, as_warning};
 
-const PEER: &str = "ETCD_PEER_CERT_FILE";
+pub(super) const PEER: &str = "ETCD_PEER_CERT_FILE";
 const SERVER: &str = "ETCD_CERT_FILE";
 /// The certificate that a member presents when it connects to a peer. The default is its peer certificate.
-const PEER_CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
+pub(super) const PEER_CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
 
 /// etcd exits if it must listen on https and has no certificate.
 pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
@@ -119,13 +119,9 @@ pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
     let has_served =
         start.job.live.as_ref().is_some_and(|live| live.client_urls == entry.client_urls);
     let own = entry.client_urls.without(&start.topology.services());
-    findings.extend(check_host_name(start, SERVER, &own).map(|finding| {
-        if has_served {
-            Finding { severity: Severity::Warning, code: "W0519".into(), ..finding }
-        } else {
-            finding
-        }
-    }));
+    if let Some(mismatch) = check_host_name(start, SERVER, &own) {
+        findings.push(if has_served { as_warning("W0519", mismatch) } else { mismatch });
+    }
     findings.extend(check_client_usage(start));
     findings.extend(check_server_usage(start, PEER, &entry.peer_urls));
     findings.extend(check_server_usage(start, SERVER, &entry.client_urls));

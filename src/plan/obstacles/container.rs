@@ -68,15 +68,10 @@ pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
     if names.is_empty() {
         return Vec::new();
     }
+    let unread = start.facts.unread_file.iter();
     refusal(start.job, "needs other settings, but no file has them: only its container does")
         .detail(format!("`{}` would change", names.join("`, `")))
-        .details(
-            start
-                .facts
-                .unread_file
-                .iter()
-                .map(|why| format!("`{}` is not used: {}", why.file, why.why)),
-        )
+        .details(unread.map(|why| format!("`{}` is not used: {}", why.file, why.why)))
         .help(ELSEWHERE_HELP)
         .help(EXEC_HELP)
         .into()
@@ -114,12 +109,9 @@ pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
         .iter()
         .cloned()
         .chain((!files.is_empty()).then(|| format!("the files `{}`", files.join("`, `"))));
-    let message = format!(
-        "`{}`: a new container for {} would lack what was added to the old one",
-        start.host(),
-        start.job.member
-    );
-    let warning = Finding::warning("W0581", message).details(lost).help(help);
+    let member = &start.job.member;
+    let problem = format!("a new container for {member} would lack what was added to the old one");
+    let warning = start.warning("W0581", problem).details(lost).help(help);
     Vec::from_iter((!warning.details.is_empty()).then_some(warning))
 }
 
@@ -131,17 +123,12 @@ pub(super) fn has_no_second_owner(start: &Start<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    Finding::warning(
-        "W0514",
-        format!(
-            "`{}`: something else may react when the container of {} ends",
-            start.host(),
-            start.job.member
-        ),
-    )
-    .detail(doubt)
-    .detail("with `--abort-on-container-exit`, compose then stops its other services")
-    .into()
+    let member = &start.job.member;
+    start
+        .warning("W0514", format!("something else may react when the container of {member} ends"))
+        .detail(doubt)
+        .detail("with `--abort-on-container-exit`, compose then stops its other services")
+        .into()
 }
 
 /// A stop leaves the compose file as it is.

@@ -68,24 +68,17 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
         .as_ref()
         .zip(job.cluster)
         .map(|(live, cluster)| Owner { member: live.id, cluster });
+    let replaced = job.kind.replaced_cluster();
     // A resumed recovery finds the data of members that have already joined. Its plan cannot know their ids.
     let has_joined = |owner: &Owner| {
         job.is_new()
-            && job.kind.replaced_cluster().is_some_and(|(_, restored)| owner.cluster == restored)
+            && replaced.is_some_and(|(_, restored)| owner.cluster == restored)
             && start.members.iter().all(|lost| lost.id != owner.member)
     };
     if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own && !has_joined(owner)) {
-        if job
-            .kind
-            .replaced_cluster()
-            .is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster))
-        {
-            return another_recovery(format!(
-                "`{}` has data of cluster {}",
-                start.host(),
-                owner.cluster
-            ))
-            .into();
+        if replaced.is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster)) {
+            let evidence = format!("`{}` has data of cluster {}", start.host(), owner.cluster);
+            return another_recovery(evidence).into();
         }
         let stays = |live: &&LiveMember| {
             live.id == owner.member
@@ -183,11 +176,9 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
             && !sandbox.is_some_and(|sandbox| sandbox.owns(folder))
     };
     let missing = readiness.missing_folder.iter().filter(is_unexpected).map(|folder| {
-        Finding::warning(
-            "W0521",
-            format!("`{}`: `{folder}` does not exist, and will be created", start.host()),
-        )
-        .detail("if this directory should be on a separate disk, that disk is not mounted")
+        start
+            .warning("W0521", format!("`{folder}` does not exist, and will be created"))
+            .detail("if this directory should be on a separate disk, that disk is not mounted")
     });
     closed.into_iter().chain(missing).collect()
 }
@@ -196,7 +187,7 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
 pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     let HostFacts { supervisor, data, readiness, .. } = start.facts;
     let Some(Unit { name, sandbox, .. }) = supervisor.plain_unit() else { return Vec::new() };
-    let (links, is_arriving) = (&readiness.links, start.job.is_new() || start.job.is_restored());
+    let links = &readiness.links;
     let log = data.wal_dir.as_ref().map(|wal| [wal, links.get(wal).unwrap_or(wal)]);
     let log = log.map(|paths| {
         paths.map(|wal| match wal.rsplit_once('/') {
@@ -206,7 +197,7 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     });
     let problem = |[path, real]: [&str; 2]| {
         let refusal = start.refusal(format!("`{name}` may not write to `{path}`"));
-        if readiness.has_made_up_user && is_arriving && !sandbox.owns(path) {
+        if readiness.has_made_up_user && start.job.arrives() && !sandbox.owns(path) {
             let help = "choose a folder in its `StateDirectory=`: `host.dataDir`, `host.walDir`";
             return Some(refusal.detail("the unit has `DynamicUser=yes`").help(help));
         }

@@ -33,7 +33,7 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
         1024
     };
     let of_wal = apart
-        .filter(|_| arrives(start))
+        .filter(|_| start.job.arrives())
         .map(|wal| (wal.free_kib, WAL_KIB.saturating_sub(readiness.wal_kib), " for the WAL"));
     let findings = [(readiness.free_kib, needed, "")].into_iter().chain(of_wal).filter_map(
         |(free, needed, purpose)| {
@@ -55,7 +55,7 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
 pub(super) fn take_writes(start: &Start<'_>) -> Vec<Finding> {
     let HostFacts { data, supervisor, readiness, boot, .. } = start.facts;
     let enables = start.occasion == Occasion::AsPlanned
-        && (arrives(start) || !boot.disabled_units.is_empty());
+        && (start.job.arrives() || !boot.disabled_units.is_empty());
     let small = start
         .changes
         .iter()
@@ -120,21 +120,18 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
         if is_certain {
             return boot::refusal(start.job, "would have lost its data");
         }
-        Finding::warning(
-            "W0563",
-            format!("`{}`: the data of {member} may not be mounted after a reboot", start.host()),
-        )
+        start.warning("W0563", format!("the data of {member} may not be mounted after a reboot"))
     };
+    let at_risk = boots || start.job.arrives();
     let listed = facts.mounts.iter().filter_map(|mount| {
         let ListedMount { point, file, source, is_mounted, at_boot } = mount;
         let (evidence, is_certain) = match (is_mounted, at_boot) {
             (true, AtBoot::Mounts) => return None,
-            (false, AtBoot::Mounts | AtBoot::Other) => (
-                "is not mounted, and the next boot hides what is there now",
-                boots || arrives(start),
-            ),
+            (false, AtBoot::Mounts | AtBoot::Other) => {
+                ("is not mounted, and the next boot hides what is there now", at_risk)
+            }
             (true, AtBoot::Other) => {
-                ("has another disk mounted than the next boot mounts", boots || arrives(start))
+                ("has another disk mounted than the next boot mounts", at_risk)
             }
             (true, AtBoot::Missing) => {
                 ("cannot be mounted again, because the host has no such disk", boots)
@@ -163,10 +160,5 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
         finding(false).detail(format!("`{point}` is neither in `/etc/fstab` nor a mount unit"))
     });
     // A restart makes neither of these worse.
-    listed.chain(volatile.chain(unlisted).filter(|_| boots || arrives(start))).collect()
-}
-
-/// Whether the plan puts the member's data onto this host.
-fn arrives(start: &Start<'_>) -> bool {
-    start.job.is_new() || start.job.is_restored()
+    listed.chain(volatile.chain(unlisted).filter(|_| at_risk)).collect()
 }

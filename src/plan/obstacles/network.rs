@@ -174,13 +174,8 @@ pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
     let is_listed = |to: &str| {
         !start.job.replaces_cluster() && start.job.members.iter().any(|(_, urls)| is_at(urls, to))
     };
-    let runs = |to: &str| {
-        is_listed(to)
-            && start
-                .members
-                .iter()
-                .any(|member| must_answer(member) && is_at(&member.peer_urls, to))
-    };
+    let needed = || start.members.iter().filter(|member| must_answer(member));
+    let runs = |to: &str| is_listed(to) && needed().any(|member| is_at(&member.peer_urls, to));
     let is_own = |to: &str| start.job.entry.iter().any(|entry| is_at(&entry.peer_urls, to));
     let outward = start
         .facts

@@ -1,12 +1,12 @@
 //! Whether the etcd binary or image that will start exists, has the right version, and accepts its flags.
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
 use crate::evidence::hosts::{Readiness, Supervisor, Unit, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
-use crate::plan::obstacles::{Occasion, Start};
+use crate::plan::obstacles::{Occasion, Start, as_warning};
 use crate::safety::known_bugs_of_target;
 
 pub(super) fn exists(start: &Start<'_>) -> Vec<Finding> {
@@ -78,13 +78,7 @@ pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
     if unknown.and_then(|key| is_passed_as_flag(start, &key)) == Some(false) {
         let message =
             format!("`{}`: etcd will ignore a setting of {}", start.host(), start.job.member);
-        return Finding {
-            severity: Severity::Warning,
-            code: "W0518".into(),
-            message: message.into(),
-            ..refusal
-        }
-        .into();
+        return Finding { message: message.into(), ..as_warning("W0518", refusal) }.into();
     }
     refusal.into()
 }

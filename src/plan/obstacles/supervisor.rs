@@ -1,11 +1,11 @@
 //! Whether the supervisor can start a member, and whether a stopped member stays down.
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::Finding;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
 use crate::plan::job::Job;
-use crate::plan::obstacles::{Occasion, Start, container};
+use crate::plan::obstacles::{Occasion, Start, as_warning, container};
 use crate::plan::purpose::Purpose;
 use crate::topology::DriverKind;
 
@@ -114,7 +114,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     if let Some(obstacle) =
         container::obstacle_to_stop(job, facts).or_else(|| not_found(job, facts, purpose))
     {
-        return Some(if is_needed { obstacle } else { only_warning(obstacle) });
+        return Some(if is_needed { obstacle } else { as_warning("W0512", obstacle) });
     }
     let finding = if let Some(other) = facts.other_starters.first() {
         let message = format!("`{host}`: {} would start {member} again", other.name());
@@ -137,12 +137,8 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     } else if facts.process.is_some() && !facts.supervisor.owns_data() {
         finding.detail("etcdplan could only end its process, and would call it stopped")
     } else {
-        only_warning(finding)
+        as_warning("W0512", finding)
     })
-}
-
-fn only_warning(finding: Finding) -> Finding {
-    Finding { code: "W0512".into(), severity: Severity::Warning, ..finding }
 }
 
 /// A script that finds no data has nothing to do, and succeeds. That is right only if the directory is the member's.

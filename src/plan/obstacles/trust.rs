@@ -11,10 +11,9 @@ use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{Certificate, FileState, HostFacts};
 use crate::plan::host_settings::urls;
 use crate::plan::obstacles::Start;
+use crate::plan::obstacles::certificates::{PEER, PEER_CLIENT};
 
 const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
-const CERTIFICATE: &str = "ETCD_PEER_CERT_FILE";
-const CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
 
 /// A member, with the settings that it runs with at some step.
 #[derive(Debug)]
@@ -68,14 +67,14 @@ fn handshake_failure(client: &Peer<'_>, server: &Peer<'_>) -> Option<HandshakeFa
     if !listeners.iter().all(|url| url.scheme() == Some(Scheme::Https)) || listeners.is_empty() {
         return None;
     }
-    let shown = if client.has(CLIENT) { CLIENT } else { CERTIFICATE };
+    let shown = if client.has(PEER_CLIENT) { PEER_CLIENT } else { PEER };
     // With a CA file, etcd asks for a certificate even without `--peer-client-cert-auth`.
     let asks = server.has(CA);
     if asks && !client.has(shown) {
-        return Some(format!("{} runs without `{CERTIFICATE}`", client.name).into());
+        return Some(format!("{} runs without `{PEER}`", client.name).into());
     }
     let of_client = asks.then(|| rejects(server, client, shown)).flatten();
-    rejects(client, server, CERTIFICATE).or(of_client)
+    rejects(client, server, PEER).or(of_client)
 }
 
 /// Why `verifier` rejects the certificate that `setting` names on the host of `owner`.

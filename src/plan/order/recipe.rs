@@ -54,13 +54,12 @@ impl Sequence<'_> {
 fn join(new: &MemberSpec) -> Vec<Step> {
     let add = Op::AddLearner { peer_urls: &new.peer_urls };
     let start = Op::Start { at: &new.place() };
-    let promote = Op::Promote;
     steps(
         &new.name,
         [
             (true, add, "a learner does not affect quorum while it starts and catches up".into()),
             (true, start, "it joins the cluster".into()),
-            (new.role == Role::Voter, promote, "it votes once it is in sync".into()),
+            (new.role == Role::Voter, Op::Promote, "it votes once it is in sync".into()),
         ],
     )
 }
@@ -80,13 +79,11 @@ fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
     } else {
         "a removed etcd exits, and systemd would restart it"
     };
-    let stop = Op::Stop { at };
-    let remove = Op::Remove;
     steps(
         &change.member,
         [
-            (true, remove, change.reason.clone()),
-            (wipes || old.health.may_run(), stop, why_it_stops.into()),
+            (true, Op::Remove, change.reason.clone()),
+            (wipes || old.health.may_run(), Op::Stop { at }, why_it_stops.into()),
             (wipes, Op::Wipe { at }, "its data must not be reused".into()),
         ],
     )

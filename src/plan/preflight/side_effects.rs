@@ -5,7 +5,8 @@ use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, LackingTools};
 use crate::plan::job::Job;
-use crate::plan::preflight::{Reviewer, as_warning};
+use crate::plan::obstacles::as_warning;
+use crate::plan::preflight::Reviewer;
 
 impl Reviewer<'_> {
     /// A move works on two hosts. Findings that several steps share are reported once.

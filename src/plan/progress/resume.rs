@@ -14,7 +14,7 @@ use crate::cluster::op::Op;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::recording::Recording;
 use crate::plan::Step;
-use crate::plan::diff::pair::fits;
+use crate::plan::diff::pair::{as_member, fits};
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::progress::Progress;
@@ -80,12 +80,10 @@ fn choose(
     // member, and would not know the old host of a member that is being moved.
     let is_moving = is_between_hosts(&interrupted.plan, interrupted.done);
     // The interrupted plan has judged the quotas by the sizes that the databases had then.
-    if !is_moving
-        && fresh
-            .findings
-            .iter()
-            .any(|found| found.code == code::QUOTA_TOO_SMALL && found.severity == Severity::Refusal)
-    {
+    let refuses_quota = |found: &Finding| {
+        found.code == code::QUOTA_TOO_SMALL && found.severity == Severity::Refusal
+    };
+    if !is_moving && fresh.findings.iter().any(refuses_quota) {
         return instead(fresh);
     }
     if !is_moving && (replace.is_empty() || interrupted.done == 0) {
@@ -126,15 +124,8 @@ fn before_removal(
         .member(name)
         .filter(|entry| !now.live.members.iter().any(|member| fits(entry, member)))?;
     let mut then = now.live.clone();
-    then.members.push(LiveMember {
-        id: *id,
-        name: Some(name.clone()),
-        peer_urls: entry.peer_urls.clone(),
-        client_urls: entry.client_urls.clone(),
-        role: entry.role,
-        health: Health::Corrupt,
-        ..LiveMember::default()
-    });
+    let corrupt = LiveMember { role: entry.role, health: Health::Corrupt, ..as_member(entry, *id) };
+    then.members.push(corrupt);
     then.members.sort_by_key(|member| member.id);
     Some(then)
 }
@@ -145,11 +136,9 @@ fn recording_then(intent: &Intent, now: &Observation) -> Recording {
     let live = Observation { raft_index: now.raft_index, last_apply: None, ..intent.base.clone() };
     let mut recording = Recording::from(live);
     recording.evidence.settings = intent.settings.clone();
-    recording
-        .evidence
-        .data
-        .groups
-        .extend(intent.divergence.iter().flat_map(|divergence| divergence.groups.clone()));
+    if let Some(divergence) = &intent.divergence {
+        recording.evidence.data.groups.extend(divergence.groups.clone());
+    }
     recording
 }
 
@@ -184,11 +173,8 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
             old.name.as_ref() == Some(&step.member) || old.id.to_string() == *step.member
         };
         let Some(old) = intent.base.members.iter().find(is_its) else { continue };
-        let is_planned = plan.reboot_of(old.id).is_none()
-            && plan
-                .steps
-                .iter()
-                .any(|planned| planned.member_id == Some(old.id) && planned.op().takes_down());
+        let takes_it_down = |own: &Step| own.member_id == Some(old.id) && own.op().takes_down();
+        let is_planned = plan.reboot_of(old.id).is_none() && plan.steps.iter().any(takes_it_down);
         // The file now asks for a lower version, which withdraws that upgrade.
         let is_withdrawn = matches!(step.op(), Op::Restart { version: Some(to), .. }
             if Some(to) != old.version && plan.topology.cluster.version == old.version);

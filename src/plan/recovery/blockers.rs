@@ -4,13 +4,12 @@
 //! help until the cluster is back, or nothing is left to recover.
 
 use crate::base::finding::{Finding, code, permit};
-use crate::base::text::Text;
-use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::plan::recovery::restart;
-use crate::plan::recovery::roster::{Roster, RosterEntry};
+use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
 type Blocker = fn(&Roster<'_>) -> Vec<Finding>;
 
@@ -46,19 +45,15 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
         return second.into();
     }
-    let serves =
-        |member: &&LiveMember| member.role == Role::Voter && member.health == Health::Healthy;
-    if let Some(member) = live.members.iter().find(serves) {
+    if let Some(member) = live.voters().find(|voter| voter.health == Health::Healthy) {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
         let help =
             "use an ordinary plan to replace the members that are down: `etcdplan plan -f FILE`";
         let finding = Finding::refusal(code::MAY_HAVE_QUORUM, message).help(help);
-        let mut entries = roster.topology.members.iter();
-        let is_in_file = entries.any(|entry| entry.peer_urls.shares_any(&member.peer_urls));
         if roster.survey.backup.is_none() {
             return vec![finding];
         }
-        if is_in_file {
+        if is_in_file(roster.topology, member) {
             let help = "to stop the cluster, and discard everything written after the backup: `--allow-outage`";
             return Finding { help: Vec::new(), ..finding }.help(help).into();
         }
@@ -66,13 +61,11 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
             finding.detail(format!("its peer URL is not in the file: `{}`", member.peer_urls));
         return how_to_restore_beside(roster, member, finding).into();
     }
-    let election = live.disturbances.get(&Disturbance::Election);
-    let finding = |evidence: &Text| {
-        Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is going on, so there may be a quorum")
-            .detail(evidence.as_str())
-            .help("run this again in a few seconds")
-    };
-    election.map(finding).into_iter().collect()
+    let Some(evidence) = live.disturbances.get(&Disturbance::Election) else { return Vec::new() };
+    Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is going on, so there may be a quorum")
+        .detail(evidence.as_str())
+        .help("run this again in a few seconds")
+        .into()
 }
 
 /// A backup can be restored beside a cluster that lives, once nothing but the backup leads to that cluster's `member`.
@@ -180,13 +173,10 @@ fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
         return Vec::new();
     }
-    let finding = Finding::refusal("E0487", "the data comes from more than one cluster")
-        .help("move data that does not belong here to another place, or correct the file");
-    vec![
-        found
-            .iter()
-            .fold(finding, |finding, (id, what)| finding.detail(format!("cluster {id}: {what}"))),
-    ]
+    Finding::refusal("E0487", "the data comes from more than one cluster")
+        .details(found.iter().map(|(id, what)| format!("cluster {id}: {what}")))
+        .help("move data that does not belong here to another place, or correct the file")
+        .into()
 }
 
 /// A member whose data was not found counts as lost only when the operator says so.

@@ -172,8 +172,7 @@ mod tests {
     use crate::base::json;
     use crate::cluster::member::ClusterId;
     use crate::cluster::observation::Observation;
-    use crate::cluster::survey::{Backup, ListedMember};
-    use crate::cluster::survey::{HostStates, Survey};
+    use crate::cluster::survey::{Backup, HostStates, ListedMember, Survey};
     use crate::evidence::recording::Recording;
     use crate::evidence::remains::Remains;
     use crate::plan::document::Document;

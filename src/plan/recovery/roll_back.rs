@@ -4,17 +4,14 @@ use crate::base::finding::{Finding, code};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-use crate::cluster::survey::DiskState;
 use crate::evidence::remains::Revisions;
-use crate::plan::recovery::roster::{Roster, RosterEntry};
+use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
 /// The live cluster, if it has a quorum and is the cluster that the file describes.
 pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observation> {
     let live = roster.survey.live.as_ref().filter(|_| roster.survey.backup.is_some())?;
     let serves = |member: &LiveMember| {
-        let mut entries = roster.topology.members.iter();
-        member.health == Health::Healthy
-            && entries.any(|entry| entry.peer_urls.shares_any(&member.peer_urls))
+        member.health == Health::Healthy && is_in_file(roster.topology, member)
     };
     let is_one = live.disturbance(Disturbance::SecondCluster).is_none();
     (is_one && live.voters().any(serves)).then_some(live)
@@ -25,9 +22,7 @@ pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     let live = roster.survey.live.iter().flat_map(Observation::voters);
     let can_stop = |voter: &&LiveMember| {
         let runs_voter = |entry: &RosterEntry<'_>| {
-            entry
-                .data()
-                .is_some_and(|disk| disk.member == voter.id && disk.state == DiskState::Runs)
+            entry.runs() && entry.data().is_some_and(|disk| disk.member == voter.id)
         };
         voter.health == Health::Healthy && roster.members.iter().any(runs_voter)
     };

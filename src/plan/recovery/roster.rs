@@ -69,15 +69,11 @@ impl<'a> Roster<'a> {
     ) -> Result<Self, Vec<Finding>> {
         let list = list(survey);
         let Pairing { kept, surplus, .. } = pair(topology, &list)?;
+        let entry = |name, spec, membership| RosterEntry::new(name, spec, membership, survey);
         let in_file = topology.members.iter().map(|spec| {
             let listed = kept.iter().find(|(kept, _)| kept.name == spec.name);
-            let listed = listed.map(|(_, listed)| (*listed).clone());
-            RosterEntry::new(
-                spec.name.clone(),
-                Some(spec),
-                listed.map_or(Membership::None, Membership::Listed),
-                survey,
-            )
+            let listed = listed.map(|(_, listed)| Membership::Listed((*listed).clone()));
+            entry(spec.name.clone(), Some(spec), listed.unwrap_or(Membership::None))
         });
         let older = survey.disks().map(|disk| observed(disk.current_list()));
         let former = outside(topology, older, &list);
@@ -85,16 +81,11 @@ impl<'a> Roster<'a> {
         let mut newer = outside(topology, survey.live.iter().cloned(), &list);
         newer.retain(|id, _| !former.contains_key(id));
         let others = surplus.into_iter().cloned().chain(newer.into_values()).map(|listed| {
-            RosterEntry::new(
-                own_name(&listed, topology, &list),
-                None,
-                Membership::Listed(listed),
-                survey,
-            )
+            entry(own_name(&listed, topology, &list), None, Membership::Listed(listed))
         });
-        let former = former.into_iter().map(|(id, former)| {
-            RosterEntry::new(id.to_string().into(), None, Membership::Former(former), survey)
-        });
+        let former = former
+            .into_iter()
+            .map(|(id, former)| entry(id.to_string().into(), None, Membership::Former(former)));
         let members = in_file.chain(others).chain(former).collect();
         let (hosts, accepts_foreign_backup) = (&remains.hosts, remains.accepts_foreign_backup);
         Ok(Self { topology, survey, hosts, accepts_foreign_backup, members })
@@ -181,12 +172,15 @@ fn outside(
     others: impl Iterator<Item = Observation>,
     list: &Observation,
 ) -> BTreeMap<MemberId, LiveMember> {
-    let has_place = |member: &LiveMember| {
-        topology.members.iter().any(|spec| spec.peer_urls.shares_any(&member.peer_urls))
-    };
     let outside = others.flat_map(|other| other.members);
-    let outside = outside.filter(|member| list.member(member.id).is_none() && !has_place(member));
+    let outside =
+        outside.filter(|member| list.member(member.id).is_none() && !is_in_file(topology, member));
     outside.map(|member| (member.id, member)).collect()
+}
+
+/// Whether an entry of the file has one of the member's peer URLs.
+pub(super) fn is_in_file(topology: &Topology, member: &LiveMember) -> bool {
+    topology.members.iter().any(|spec| spec.peer_urls.shares_any(&member.peer_urls))
 }
 
 /// etcd 3.4 keeps the members of the lost cluster in a restored database, alongside the members that replaced them.

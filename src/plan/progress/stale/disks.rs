@@ -8,7 +8,6 @@ use crate::cluster::action::Origin;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState, Survey};
-use crate::plan::Step;
 use crate::plan::document::Document;
 
 /// Refuses a plan if a disk has reappeared since it was made, or is ahead of the disk that it starts from.
@@ -40,10 +39,8 @@ pub(crate) fn check_disks(
     if let Some((name, disk)) = disks().find(|(_, disk)| old != new && is_third(disk)) {
         return Err(another_recovery(format!("`{name}` has data of cluster {}", disk.cluster)));
     }
-    let is_stopped = |name: &Name| {
-        let mut own = plan.steps.iter().filter(|step| step.action.member == *name);
-        own.any(|step| matches!(step.op(), Op::Stop { .. }))
-    };
+    let is_stopped =
+        |name: &Name| plan.steps_of(name).any(|step| matches!(step.op(), Op::Stop { .. }));
     let had_none = |name: &Name| {
         let before = plan.stages.first().and_then(|base| base.members.get(name));
         before.is_some_and(|member| !member.health.may_run() && member.health != Health::Stopped)
@@ -51,19 +48,17 @@ pub(crate) fn check_disks(
     };
     // When restoring a backup, the plan has already warned of lost writes: there is no disk to compare with.
     let reads_backup =
-        |step: &Step| matches!(step.op(), Op::Restore { from: Origin::Backup { .. }, .. });
+        plan.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, .. }));
     let first = plan.steps.iter().find(|step| step.op().starts());
-    let first =
-        first.filter(|_| !plan.steps.iter().any(reads_backup)).map(|step| &step.action.member);
+    let first = first.filter(|_| !reads_backup).map(|step| &step.action.member);
     let begin = disks().filter(|(name, disk)| first == Some(name) || disk.state == DiskState::Runs);
     let lost_its_data = |name: &&Name| survey.disks.get(*name).is_some_and(Option::is_none);
     if let Some(name) = first.filter(lost_its_data) {
         let message = format!("`{name}` no longer has the data that this plan recovers from");
-        return Err(Finding::refusal(code::STALE_PLAN, message)
-            .help("plan the recovery again, with the same flags"));
+        return Err(plan_again(&message));
     }
     let farthest = begin.map(|(_, disk)| disk.log.end()).max().filter(|_| first.is_some());
-    let has_part = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
+    let has_part = |name: &Name| plan.steps_of(name).next().is_some();
     let is_stale = |(name, disk): &(&Name, &Disk)| {
         let is_later = has_part(name) && farthest.is_some_and(|end| disk.log.end() > end);
         let is_whole = disk.flaw.is_none() && survey.is_complete(&disk.log);
@@ -71,8 +66,7 @@ pub(crate) fn check_disks(
     };
     let Some((name, _)) = disks().find(is_stale) else { return Ok(()) };
     let message = format!("`{name}` has data that this plan does not take into account");
-    Err(Finding::refusal(code::STALE_PLAN, message)
-        .help("plan the recovery again, with the same flags"))
+    Err(plan_again(&message))
 }
 
 /// `recover` starts only members that it has seen stopped. Any other start is from an ordinary change, which has no disks
@@ -90,15 +84,11 @@ fn check_restored_cluster(
     survey: &Survey,
     is_new: impl Fn(&Disk) -> bool,
 ) -> Result<(), Finding> {
-    let stale = |detail: String| {
-        Finding::refusal(code::STALE_PLAN, "this plan has already restored the cluster once")
-            .detail(detail)
-            .help("plan the recovery again, with the same flags")
-    };
+    let stale = plan_again("this plan has already restored the cluster once");
     let restore = plan.steps.iter().find(|step| step.op().replaces_cluster());
     let first = restore.and_then(|step| survey.disks.get_key_value(&step.action.member));
     if let Some((name, _)) = first.filter(|(_, disk)| !disk.as_ref().is_some_and(&is_new)) {
-        return Err(stale(format!(
+        return Err(stale.detail(format!(
             "`{name}` no longer has the data of the restored cluster, but other members do"
         )));
     }
@@ -108,9 +98,13 @@ fn check_restored_cluster(
             && disk.list_after_log().iter().filter(|member| member.role == Role::Voter).count() > 1
     };
     if survey.disks().any(has_grown) && survey.disks().all(|disk| disk.state != DiskState::Runs) {
-        return Err(stale("the restored cluster has gained voters since then, and none of its members is running now".to_owned()));
+        return Err(stale.detail("the restored cluster has gained voters since then, and none of its members is running now"));
     }
     Ok(())
+}
+
+fn plan_again(message: &str) -> Finding {
+    Finding::refusal(code::STALE_PLAN, message).help("plan the recovery again, with the same flags")
 }
 
 /// The refusal for a cluster that is neither the lost one nor the one that this plan restores. Clients may already be

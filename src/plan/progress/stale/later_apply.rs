@@ -43,9 +43,8 @@ impl Progress<'_> {
         // running.
         let cluster = Self { restarts: Restarts::default(), ..self.clone() }.cluster();
         // The model does not show a defragmentation.
-        let is_left = |step: &Step| matches!(step.op(), Op::Defragment { .. }) && !was_applied;
-        let is_done =
-            plan.position(&cluster) == Some(plan.steps.len()) && !plan.steps.iter().any(is_left);
+        let is_left = !was_applied && plan.has_step(|op| matches!(op, Op::Defragment { .. }));
+        let is_done = plan.position(&cluster) == Some(plan.steps.len()) && !is_left;
         if is_done { Ok(cluster) } else { Err(stale) }
     }
 }
