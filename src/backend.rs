@@ -49,6 +49,7 @@ use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
+pub use crate::etcd::keys::Keys;
 use journal::Fact;
 
 /// Takes each line that a script or a program prints.
@@ -262,15 +263,6 @@ pub enum Call<'a> {
     EnableDowngrade(Version),
     /// Calls off a downgrade.
     CancelDowngrade,
-}
-
-/// Which keys are read.
-#[derive(Clone, Copy, Debug)]
-pub enum Keys<'a> {
-    /// This key.
-    One(&'a str),
-    /// All keys that begin with this text.
-    Below(&'a str),
 }
 
 /// The lock of a cluster. It renews itself at the members of the last observation, and expires when it is dropped.

@@ -18,7 +18,7 @@ mod endpoint_error;
 mod examine;
 mod first_contact;
 mod interpret;
-mod keys;
+pub(crate) mod keys;
 pub(crate) mod lock;
 mod login;
 mod maintenance;
@@ -45,7 +45,7 @@ use etcd_client::proto::PbMember;
 use etcd_client::{Client, Error};
 use futures_util::future::select_ok;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use connect::{Connector, Encoding};
 use connection_settings::is_https;
@@ -341,6 +341,11 @@ fn with_timeout<T>(
             Err(Error::GRpcStatus(Status::deadline_exceeded(message)))
         })
     })
+}
+
+/// Whether a call has used up its time.
+fn is_late(error: &Error) -> bool {
+    matches!(error, Error::GRpcStatus(status) if status.code() == Code::DeadlineExceeded)
 }
 
 /// etcd's error message, in its own words so that operators can search for it.

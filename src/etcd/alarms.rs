@@ -28,14 +28,9 @@ impl Cluster {
                 Disturbance::Corrupt | Disturbance::Inconsistent => Disturbance::Corrupt,
                 _ => continue,
             };
-            let status = self
-                .ask_any(timeouts::ANSWER, async |mut client: Client| client.status().await)
-                .await;
-            let errors = status.iter().flat_map(|status| &status.0.errors);
-            let raised = errors.filter(|error| error.contains(&kind.to_string()));
-            let named: Vec<_> =
-                raised.filter_map(|error| live.member(named_member(error)?)).collect();
-            alarms.extend(named.iter().map(|member| Alarm { kind, member: Some(member.id) }));
+            let mut named = self.named_by_alarm(kind).await;
+            named.retain(|id| live.member(*id).is_some());
+            alarms.extend(named.iter().map(|id| Alarm { kind, member: Some(*id) }));
             alarms.extend(named.is_empty().then_some(Alarm { kind, member: None }));
         }
         alarms
@@ -46,13 +41,15 @@ impl Cluster {
         if !live.disturbances.contains_key(&Disturbance::Corrupt) {
             return BTreeSet::new();
         }
-        let status =
-            self.ask_any(timeouts::ANSWER, async |mut client: Client| client.status().await).await;
-        let errors = status.iter().flat_map(|status| &status.0.errors);
-        let named = errors
-            .filter(|error| error.contains("CORRUPT"))
-            .filter_map(|error| named_member(error));
-        named.filter(|id| live.member(*id).is_none()).collect()
+        let named = self.named_by_alarm(Disturbance::Corrupt).await;
+        named.into_iter().filter(|id| live.member(*id).is_none()).collect()
+    }
+
+    async fn named_by_alarm(&self, kind: Disturbance) -> Vec<MemberId> {
+        let status = async |mut client: Client| client.status().await;
+        let Ok(status) = self.ask_any(timeouts::ANSWER, status).await else { return Vec::new() };
+        let raised = status.0.errors.iter().filter(|error| error.contains(&kind.to_string()));
+        raised.filter_map(|error| named_member(error)).collect()
     }
 }
 

@@ -5,14 +5,13 @@ use std::{io, iter};
 
 use etcd_client::Error as ClientError;
 use hyper_util::client::legacy::Error as HttpError;
-use tonic::Code;
 
 use super::connect::Encoding;
 use super::connection_settings::is_https;
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
 use super::network::CONNECT_ERROR;
-use super::{Cluster, error_message, timeouts, with_timeout};
+use super::{Cluster, error_message, is_late, timeouts, with_timeout};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
 use crate::base::help::Remedy;
@@ -215,10 +214,6 @@ pub(super) fn rejected(finding: Finding) -> EndpointError {
 /// The error for a host that accepts no connection in time.
 pub(super) fn no_connection(endpoint: &Url) -> EndpointError {
     unreachable(endpoint, &format!("no answer within {}", TimeSpan(timeouts::CONNECT)))
-}
-
-fn is_late(error: &ClientError) -> bool {
-    matches!(error, ClientError::GRpcStatus(status) if status.code() == Code::DeadlineExceeded)
 }
 
 /// A status needs a lock of the database, and the metrics do not.

@@ -54,8 +54,7 @@ pub(super) fn observation(answers: &Answers) -> Result<Observation, Vec<Finding>
 /// The members whose health needs more evidence: those that have started but did not answer, and learners,
 /// which must be reachable before they may vote.
 pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
-    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
-    let Some(view) = view else { return Vec::new() };
+    let Some(view) = target_view(answers) else { return Vec::new() };
     let is_undecided = |member: &&&PbMember| {
         let has_answered = view.by_member.contains_key(&MemberId(member.id));
         !member.name.is_empty() && (member.is_learner || !has_answered)
@@ -65,34 +64,34 @@ pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
 
 /// Whether a member will count as silent if the counters stand still a little longer.
 pub(super) fn awaits_silence(answers: &Answers) -> bool {
-    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
+    let view = target_view(answers);
     view.is_some_and(|view| view.listed.iter().any(|member| view.flow(member) == Flow::Undecided))
 }
 
 /// What the members have received, if they have no leader and that shows another member to be silent.
 pub(super) fn silence(answers: &Answers) -> Silence {
-    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
-    let view = view.filter(|view| {
-        view.leader.is_none() && view.listed.iter().any(|member| view.flow(member) == Flow::Silent)
-    });
-    let survivors = view.iter().flat_map(|view| &view.by_member);
-    Silence(
-        survivors
-            .filter_map(|(id, answer)| Some((*id, received(answer.metrics.as_ref()?)?)))
-            .collect(),
-    )
+    let Some(view) = target_view(answers) else { return Silence::default() };
+    let is_silent = |member: &&PbMember| view.flow(member) == Flow::Silent;
+    if view.leader.is_some() || !view.listed.iter().any(is_silent) {
+        return Silence::default();
+    }
+    let survivors = view.by_member.keys();
+    Silence(survivors.filter_map(|id| Some((*id, received(view.page(*id)?)?))).collect())
 }
 
 /// The pairs of followers that cannot reach each other.
 pub(super) fn broken_links(answers: &Answers) -> Vec<BrokenLink> {
-    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
-    view.map(|view| view.broken_links()).unwrap_or_default()
+    target_view(answers).map(|view| view.broken_links()).unwrap_or_default()
 }
 
 /// How many members have no name in any list.
 pub(super) fn nameless(answers: &Answers) -> usize {
-    let view = cluster(answers).ok().and_then(|cluster| ClusterView::new(answers, cluster));
+    let view = target_view(answers);
     view.iter().flat_map(|view| &view.listed).filter(|member| member.name.is_empty()).count()
+}
+
+fn target_view(answers: &Answers) -> Option<ClusterView<'_>> {
+    ClusterView::new(answers, cluster(answers).ok()?)
 }
 
 fn answered(answers: &Answers) -> impl Iterator<Item = (&Url, &Answer)> {
@@ -209,8 +208,17 @@ impl<'a> ClusterView<'a> {
             lag: self.lag(id),
             db_size: answer.map(|answer| Size(answer.status.db_size.cast_unsigned())),
             quota: answer.copied().and_then(quota),
-            started_at: answer.and_then(|answer| answer.metrics.as_ref()?.started_at()),
+            started_at: self.page(id).and_then(Metrics::started_at),
         }
+    }
+
+    /// The metrics of a member.
+    fn page(&self, member: MemberId) -> Option<&'a Metrics> {
+        self.by_member.get(&member)?.metrics.as_ref()
+    }
+
+    fn pages(&self) -> impl Iterator<Item = &Metrics> {
+        self.by_member.values().filter_map(|answer| answer.metrics.as_ref())
     }
 
     /// The leader's raft index or, without a leader, the highest one reported.
@@ -241,8 +249,7 @@ impl<'a> ClusterView<'a> {
             .filter_map(|status| status.version.parse().ok())
             .min()
             .map(Version::without_patch);
-        let metrics = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
-        let reported = metrics.filter_map(Metrics::cluster_version).min();
+        let reported = self.pages().filter_map(Metrics::cluster_version).min();
         let is_silent = |member: &&PbMember| {
             !member.name.is_empty() && !self.by_member.contains_key(&MemberId(member.id))
         };

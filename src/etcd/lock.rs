@@ -86,12 +86,9 @@ impl Lock {
         holder: &str,
     ) -> Result<LockAttempt, Finding> {
         discover_members(cluster).await?;
-        match Self::try_take(cluster, holder).await {
-            Ok(attempt) => Ok(attempt),
-            Err(error) if is_alarm(&error_message(&error)) => {
-                Ok(LockAttempt::BlockedByAlarm(key_unavailable(error_message(&error))))
-            }
-            Err(error) => Err(key_unavailable(error_message(&error))),
+        match Self::try_take(cluster, holder).await.map_err(|error| error_message(&error)) {
+            Err(why) if is_alarm(&why) => Ok(LockAttempt::BlockedByAlarm(key_unavailable(why))),
+            attempt => attempt.map_err(key_unavailable),
         }
     }
 

@@ -86,15 +86,12 @@ impl Login {
             return result.clone();
         }
         // The old token stays until now. A call that it fails in the meantime waits for this attempt, and is sent again.
-        let (session, result) = tokio::select! {
-            answer = self.authenticate(member) => match answer {
-                Ok(Ok(session)) => (session, Ok(())),
-                Ok(Err(refusal)) => (Session::LoggedOut, Err(refusal)),
-                Err(_) => (Session::LoggedOut, Ok(())),
-            },
-            () = timeout => (Session::LoggedOut, Ok(())),
+        let session = tokio::select! {
+            session = self.authenticate(member) => session,
+            () = timeout => Ok(Session::LoggedOut),
         };
-        self.session.send_replace(session);
+        self.session.send_replace(session.clone().unwrap_or(Session::LoggedOut));
+        let result = session.map(drop);
         *last = Some((Instant::now(), result.clone()));
         result
     }
@@ -104,23 +101,20 @@ impl Login {
         self.session.send_replace(session);
     }
 
-    /// Logs in through one member. The inner result applies to the whole cluster. The outer error concerns only
-    /// this member.
-    async fn authenticate(&self, member: Client) -> Result<Result<Session, Status>, Error> {
+    /// Logs in through one member. An error applies to the whole cluster. `LoggedOut`: this member could not tell.
+    async fn authenticate(&self, member: Client) -> Result<Session, Status> {
         let mut member = member.auth_client();
-        let answer = member.authenticate(self.user.clone(), self.password.0.clone()).await;
-        let status = match answer {
+        match member.authenticate(self.user.clone(), self.password.0.clone()).await {
             Ok(answer) => {
                 let token = HeaderValue::try_from(answer.token());
-                return Ok(token.map(Session::Token).map_err(|_| Status::internal("odd token")));
+                token.map(Session::Token).map_err(|_| Status::internal("odd token"))
             }
-            Err(Error::GRpcStatus(status)) => status,
-            Err(error) => return Err(error),
-        };
-        match status.message() {
-            message if message.contains("authentication is not enabled") => Ok(Ok(Session::Open)),
-            message if message.contains("authentication failed") => Ok(Err(status)),
-            _ => Err(Error::GRpcStatus(status)),
+            Err(Error::GRpcStatus(status)) => match status.message() {
+                message if message.contains("authentication is not enabled") => Ok(Session::Open),
+                message if message.contains("authentication failed") => Err(status),
+                _ => Ok(Session::LoggedOut),
+            },
+            Err(_) => Ok(Session::LoggedOut),
         }
     }
 }

@@ -11,9 +11,10 @@ use tonic::Code;
 
 use super::connect::Encoding;
 use super::login::is_auth_error;
+use super::membership::not_done_yet;
 use super::metrics::Metrics;
 use super::timeouts;
-use super::{Cluster, error_message};
+use super::{Cluster, error_message, is_late};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
@@ -130,16 +131,13 @@ impl Cluster {
 pub(super) fn failure(action: &Action, error: &Error) -> Finding {
     let message = error_message(error);
     let code = if let Error::GRpcStatus(status) = error { status.code() } else { Code::Unknown };
-    if code == Code::DeadlineExceeded
-        && (matches!(action.op(), Op::Compact { .. })
-            || matches!(action.op(), Op::Defragment { .. }))
-    {
+    if is_late(error) && matches!(action.op(), Op::Compact { .. } | Op::Defragment { .. }) {
         return Finding::error("E0427", format!("{} is not done yet: {message}", action.doing()))
             .detail("etcd continues the operation in the background; `--step-timeout` sets how long etcdplan waits");
     }
     let is_cut_off = matches!(code, Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled);
     if is_cut_off || message.contains("transport error") {
-        return Finding::not_yet("E0427", format!("etcd has not done this yet: {message}"));
+        return not_done_yet(&message);
     }
     let refusal = Finding::refusal(
         "E0425",

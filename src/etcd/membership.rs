@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, Error, MemberAddOptions};
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, MemberAddOptions};
 use tokio::time::Instant;
-use tonic::Code;
 
 use super::login::is_auth_error;
 use super::timeouts;
-use super::{Cluster, error_message};
+use super::{Cluster, error_message, is_late};
 use crate::base::finding::Finding;
 use crate::cluster::action::MemberCall;
 use crate::cluster::member::{Health, MemberId, Name};
@@ -93,8 +92,6 @@ impl Cluster {
             self.state().removed.extend(place);
         }
         sent.map_err(|error| {
-            let is_unanswered =
-                matches!(&error, Error::GRpcStatus(status) if status.code() == Code::DeadlineExceeded);
             let message = error_message(&error);
             if message.ends_with("unhealthy cluster") {
                 self.state().refusals.extend(via.map(|via| (via.id, Instant::now())));
@@ -104,7 +101,7 @@ impl Cluster {
                 refused(call, member, &message).help("log in as a user with the role `root`")
             } else if REFUSALS.iter().any(|refusal| message.ends_with(refusal)) {
                 refused(call, member, &message)
-            } else if let (MemberCall::MoveLeader { to }, true) = (call, is_unanswered) {
+            } else if let (MemberCall::MoveLeader { to }, true) = (call, is_late(&error)) {
                 not_elected(member, to).detail(message)
             } else if message.ends_with("unhealthy cluster") {
                 Finding::not_yet("E0427", "etcd accepts this change only after its members have been connected for 5 s")
@@ -131,7 +128,7 @@ fn not_elected(leader: &Name, to: &Name) -> Finding {
         )
 }
 
-fn not_done_yet(message: &str) -> Finding {
+pub(super) fn not_done_yet(message: &str) -> Finding {
     Finding::not_yet("E0427", format!("etcd has not done this yet: {message}"))
 }
 

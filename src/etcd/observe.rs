@@ -88,11 +88,9 @@ impl Cluster {
         let is_lost =
             |member: &&LiveMember| member.health == Health::Unknown || !member.health.may_run();
         for member in self.settings.lost.members.iter().filter(is_lost) {
-            member
-                .client_urls
-                .iter()
-                .chain(&member.peer_urls)
-                .for_each(|url| self.silent.watch(url));
+            for url in member.client_urls.iter().chain(&member.peer_urls) {
+                self.silent.watch(url);
+            }
         }
     }
 
@@ -164,9 +162,7 @@ impl Cluster {
         state.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();
-            members.sort_by_key(|member| {
-                (Some(member.id) != seen.leader, member.health != Health::Healthy)
-            });
+            members.sort_by_key(|member| (!seen.leads(member), member.health != Health::Healthy));
             state.members = seen.members.iter().map(listed).collect();
             state.endpoints = members.into_iter().flat_map(endpoints).collect();
             // If the cluster still lists a member, then its unanswered removal did not take effect.

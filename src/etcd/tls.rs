@@ -75,7 +75,8 @@ impl Tls {
     /// The configuration for a handshake that only fetches a certificate. It trusts no CA, so the handshake
     /// ends after the server's certificate, and the client certificate is never sent.
     pub(super) fn for_fetching(&self, url: &Url) -> ClientConfig {
-        let mut config = self.trusting(&Arc::new(TrustStore::nobody()), Some(url));
+        let nobody = TrustStore { roots: RootCertStore::empty(), named: Vec::new() };
+        let mut config = self.trusting(&Arc::new(nobody), Some(url));
         config.resumption = Resumption::disabled();
         config
     }

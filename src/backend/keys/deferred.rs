@@ -38,10 +38,6 @@ impl Deferred {
         self.0.keys().map(String::as_str)
     }
 
-    pub(crate) fn has(&self, key: &str) -> bool {
-        self.0.contains_key(key)
-    }
-
     /// The value that waits for a key, unless the key's `present` value is newer.
     pub(super) fn value(&self, key: &str, present: Option<&[u8]>) -> Option<&str> {
         let write = self.0.get(key)?;

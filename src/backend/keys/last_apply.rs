@@ -117,7 +117,7 @@ pub(crate) async fn intent(
     seen: &Observation,
 ) -> Result<Option<Intent>, Finding> {
     if seen.last_apply.as_ref().is_none_or(|last| last.finished) {
-        if !Deferred::load(etcd, seen).has(LAST_APPLY_KEY) {
+        if Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY).is_none() {
             return Ok(None);
         }
         // The CORRUPT alarm also blocks reads, and must not block its own remedy.

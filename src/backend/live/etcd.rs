@@ -186,10 +186,7 @@ impl Etcd for Cluster {
         keys: Keys<'_>,
         has_quorum: bool,
     ) -> Result<BTreeMap<String, Vec<u8>>, String> {
-        match keys {
-            Keys::One(key) => self.read_key(key, has_quorum).await,
-            Keys::Below(prefix) => self.read_prefix(prefix, has_quorum).await,
-        }
+        self.read_keys(keys, has_quorum).await
     }
 
     async fn write_key(&self, key: &str, value: &str) -> Result<(), String> {

@@ -83,8 +83,7 @@ impl ClusterView<'_> {
     fn is_down(&self, member: &PbMember) -> bool {
         // A peer without a leader may itself be partitioned. Its report counts only if the member's host also
         // refuses our connection.
-        let is_refused =
-            self.endpoint_errors(member).any(|error| error.presence == Presence::Refused);
+        let is_refused = self.has_presence(member, Presence::Refused);
         let mut peers = self.by_member.values().filter(|answer| answer.metrics.is_some());
         !self.is_heard_of(member) && peers.any(|peer| peer.reads || is_refused)
     }
@@ -116,8 +115,7 @@ impl ClusterView<'_> {
             let flows = pages.map(|page| page.map_or(Flow::NotSilent, |page| traffic.in_all(page)));
             return flows.max().unwrap_or(Flow::NotSilent);
         };
-        let at_leader = self.by_member.get(&leader).and_then(|leader| leader.metrics.as_ref());
-        let at_leader = at_leader.filter(|page| page.leads() == Some(true));
+        let at_leader = self.page(leader).filter(|page| page.leads() == Some(true));
         let at_leader = at_leader.and_then(|page| traffic.of_peer(page, id));
         // A member that has lost only its leader asks the others for their votes.
         let at_others = pages.flatten().filter_map(|page| traffic.of_peer(page, id));
@@ -125,18 +123,17 @@ impl ClusterView<'_> {
     }
 
     fn is_active_peer(&self, member: &PbMember) -> bool {
-        let metrics = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
-        metrics.flat_map(Metrics::active_peers).any(|peer| peer == MemberId(member.id))
+        self.pages().flat_map(Metrics::active_peers).any(|peer| peer == MemberId(member.id))
     }
 
     fn listens(&self, member: &PbMember) -> bool {
         self.has_open_port(member)
-            || self.endpoint_errors(member).any(|error| error.presence == Presence::Answers)
-            || self.is_stalled(member)
+            || self.has_presence(member, Presence::Answers)
+            || self.has_presence(member, Presence::Stalled)
     }
 
-    fn is_stalled(&self, member: &PbMember) -> bool {
-        self.endpoint_errors(member).any(|error| error.presence == Presence::Stalled)
+    fn has_presence(&self, member: &PbMember, presence: Presence) -> bool {
+        self.endpoint_errors(member).any(|error| error.presence == presence)
     }
 
     /// The errors from a member's client URLs.
@@ -152,51 +149,48 @@ impl ClusterView<'_> {
             let messages = messages.collect::<Vec<_>>().join("; ");
             if messages.is_empty() { "another process answers there".into() } else { messages }
         };
-        match health {
+        let is_stalled = self.has_presence(listed, Presence::Stalled);
+        let reason = match health {
             Health::Leaderless | Health::Isolated | Health::Behind if self.is_isolated(listed) => {
                 let urls = listed.peer_ur_ls.join("`, `");
                 let advice = "if this persists, check `listenPeerURLs`, firewalls and certificates";
-                Some(format!("its peers cannot connect to it at `{urls}`: {advice}").into())
+                format!("its peers cannot connect to it at `{urls}`: {advice}")
             }
             Health::Isolated | Health::Behind if self.is_behind_broken_link(listed) => {
-                Some(self.why_apart(listed).into())
+                self.why_apart(listed)
             }
-            Health::Leaderless if self.is_apart_from_leader(listed) => {
-                Some(self.why_apart(listed).into())
-            }
-            Health::Leaderless if self.leader.is_some() => Some(self.why_no_read(listed).into()),
-            Health::Leaderless => Some("it answers, but has no leader".into()),
+            Health::Leaderless if self.is_apart_from_leader(listed) => self.why_apart(listed),
+            Health::Leaderless if self.leader.is_some() => self.why_no_read(listed),
+            Health::Leaderless => "it answers, but has no leader".into(),
             Health::Behind if !self.is_connected(listed) => {
-                Some("no other member is connected to it".into())
+                "no other member is connected to it".into()
             }
-            Health::Corrupt => Some("it has an active CORRUPT alarm".into()),
+            Health::Corrupt => "it has an active CORRUPT alarm".into(),
             Health::Dead | Health::Unknown if self.flow(listed) == Flow::Silent => {
                 let (errors, span) = (endpoint_errors(), TimeSpan(SILENCE));
-                Some(format!("{errors}; its peers have received nothing from it for {span}").into())
+                format!("{errors}; its peers have received nothing from it for {span}")
             }
-            Health::Dead => {
-                Some(format!("{}; no other member is connected to it", endpoint_errors()).into())
+            Health::Dead => format!("{}; no other member is connected to it", endpoint_errors()),
+            Health::Unknown if self.is_heard_of(listed) && !is_stalled => {
+                endpoint_errors()
+                    + "; it may still run: a peer is connected to it, or one of its ports is open"
             }
-            Health::Unknown if self.is_heard_of(listed) && !self.is_stalled(listed) => Some(
-                (endpoint_errors()
-                    + "; it may still run: a peer is connected to it, or one of its ports is open")
-                    .into(),
-            ),
-            Health::Unknown => Some(endpoint_errors().into()),
+            Health::Unknown => endpoint_errors(),
             // The entry that publishes its name may be inside the snapshot, which wakes no waiting request. etcd tries
             // again after its request timeout: 5 s and two election timeouts.
             Health::Unstarted if self.has_got_snapshot(listed) => {
-                Some("it has received a snapshot, after which etcd pauses for about 7 s".into())
+                "it has received a snapshot, after which etcd pauses for about 7 s".into()
             }
             Health::Unstarted => {
-                Some("it has not started, or cannot join: see etcd's log on its machine".into())
+                "it has not started, or cannot join: see etcd's log on its machine".into()
             }
             Health::Healthy
             | Health::Behind
             | Health::Isolated
             | Health::Stopped
-            | Health::Wiped => None,
-        }
+            | Health::Wiped => return None,
+        };
+        Some(reason.into())
     }
 
     fn why_apart(&self, member: &PbMember) -> String {
@@ -211,8 +205,8 @@ impl ClusterView<'_> {
     }
 
     fn has_got_snapshot(&self, member: &PbMember) -> bool {
-        let mut pages = self.by_member.values().filter_map(|answer| answer.metrics.as_ref());
-        self.is_connected(member) && pages.any(|page| page.has_sent_snapshot(MemberId(member.id)))
+        let id = MemberId(member.id);
+        self.is_connected(member) && self.pages().any(|page| page.has_sent_snapshot(id))
     }
 
     /// Why a voter serves no read although the cluster has a leader.

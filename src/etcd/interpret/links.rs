@@ -9,6 +9,7 @@ use etcd_client::proto::PbMember;
 
 use super::ClusterView;
 use crate::cluster::member::MemberId;
+use crate::etcd::metrics::Metrics;
 use crate::evidence::links::BrokenLink;
 
 impl<'a> ClusterView<'a> {
@@ -29,8 +30,7 @@ impl<'a> ClusterView<'a> {
             }
             // The cause is most likely at the end with more broken links, or else at the one that started last.
             let likeliest = ends.iter().max_by_key(|end| {
-                let answer = self.by_member.get(&MemberId(end.id));
-                let started_at = answer.and_then(|answer| answer.metrics.as_ref()?.started_at());
+                let started_at = self.page(MemberId(end.id)).and_then(Metrics::started_at);
                 (end.is_learner, self.apart_from(end).len(), started_at, end.id)
             });
             left_out.extend(likeliest.map(|end| end.id));
@@ -42,7 +42,7 @@ impl<'a> ClusterView<'a> {
     /// [`Self::is_isolated`].
     pub(super) fn apart_from(&self, member: &PbMember) -> Vec<&'a PbMember> {
         let misses = |one: &PbMember, other: &PbMember| {
-            let page = self.by_member.get(&MemberId(one.id)).and_then(|one| one.metrics.as_ref());
+            let page = self.page(MemberId(one.id));
             page.is_some_and(|page| !page.active_peers().contains(&MemberId(other.id)))
         };
         let others = self.listed.iter().copied().filter(|other| other.id != member.id);

@@ -28,16 +28,15 @@ pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     if meant.len() == 1 {
         return Ok(*id);
     }
-    let finding = Finding::error("E0403", "the endpoints belong to different clusters")
+    let mut finding = Finding::error("E0403", "the endpoints belong to different clusters")
         .help("set `cluster.id` in the topology file to the id of the correct cluster")
         .help("name endpoints of one cluster");
-    let detail = |finding: Finding, (id, urls): (&ClusterId, &Vec<&str>)| {
-        let members = ClusterView::new(answers, *id)
-            .map(|finding| names(&finding.listed))
-            .unwrap_or_default();
-        finding.detail(format!("{id} has {members}: `{}`", urls.join("`, `")))
-    };
-    Err(meant.iter().fold(finding, detail).into())
+    for (id, urls) in meant {
+        let view = ClusterView::new(answers, id);
+        let members = view.map(|view| names(&view.listed)).unwrap_or_default();
+        finding = finding.detail(format!("{id} has {members}: `{}`", urls.join("`, `")));
+    }
+    Err(finding.into())
 }
 
 /// The error when no endpoint returned a member list. It is final if every endpoint answers but rejects us.

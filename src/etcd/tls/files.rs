@@ -68,11 +68,10 @@ impl PemFiles {
     }
 
     fn read(&self, file: &Path) -> Result<Vec<u8>, Finding> {
-        self.0
-            .get(file)
-            .cloned()
-            .map_or_else(|| fs::read(file), Ok)
-            .map_err(|error| unusable(file, error))
+        match self.0.get(file) {
+            Some(text) => Ok(text.clone()),
+            None => fs::read(file).map_err(|error| unusable(file, error)),
+        }
     }
 }
 

@@ -44,12 +44,6 @@ pub(super) struct Verifier {
     log: Option<(Url, Arc<Handshakes>)>,
 }
 
-impl TrustStore {
-    pub(super) fn nobody() -> Self {
-        Self { roots: RootCertStore::empty(), named: Vec::new() }
-    }
-}
-
 impl Handshakes {
     pub(in crate::etcd) fn insert(&self, url: &Url, shown: HandshakeResult) {
         self.all().insert(url.clone(), (Instant::now(), shown));
