@@ -12,7 +12,7 @@ use futures_util::future::{OptionFuture, join_all};
 
 use crate::backend::keys::{installs, last_apply, out_of_service};
 use crate::backend::{Etcd, Hosts};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::observation::Observation;
 use crate::evidence::features::Features;
@@ -21,7 +21,7 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::progress::interrupted_move;
 use crate::topology::{Hook, Hooks, MemberSpec, Topology};
 
-use look::look;
+use look::{is_silence, look};
 
 /// A topology file, and the hosts that it names.
 pub(crate) struct TopologyFile<'a, H> {
@@ -104,8 +104,7 @@ async fn look_during_move(
     hosts: Option<&impl Hosts>,
     why: Vec<Finding>,
 ) -> Result<Recording, Vec<Finding>> {
-    let is_silent = why.iter().all(|finding| finding.code == code::NO_ANSWER);
-    let Some(hosts) = hosts.filter(|_| is_silent) else { return Err(why) };
+    let Some(hosts) = hosts.filter(|_| is_silence(&why)) else { return Err(why) };
     match hosts.recorded_outage().await {
         Ok(recorded) => recorded.ok_or(why),
         Err(unread) => Err([why, vec![unread]].concat()),

@@ -39,7 +39,7 @@ impl Servers {
     /// Performs an action, unless something goes wrong with it.
     pub fn act(&mut self, action: &Action, fault: Option<Fault>) -> Result<(), Finding> {
         // A machine runs one script at a time, and a member one defragmentation, so the next one waits. A request that
-        // has not arrived after 5 s never arrives (`etcd/connect.rs`).
+        // has not arrived after 5 s never arrives (`etcd/network.rs`).
         let is_before = |late: &mut Action| {
             late.member == action.member
                 && (late.op().channel() == Channel::Host

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use crate::backend::Etcd;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 
@@ -87,6 +87,11 @@ pub(super) async fn look_until_settled(
         }
         cluster.sleep(PAUSE).await;
     }
+}
+
+/// Whether an observation has failed only because no member answers.
+pub(crate) fn is_silence(why: &[Finding]) -> bool {
+    why.iter().all(|finding| finding.code == code::NO_ANSWER)
 }
 
 /// Each new leader begins the count of silence again, so the wait needs a limit.

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use crate::backend::{Etcd, Hosts};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::Finding;
 use crate::base::help::Remedy;
 use crate::base::json;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::Remains;
+use crate::gather::look::is_silence;
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyFile};
 use crate::plan::document::Document;
@@ -168,10 +169,6 @@ fn needs_hashes(asked: &ChangeRequest, live: &Observation) -> bool {
         member.health == Health::Healthy && asked.members.replace.contains(&*member.to_string())
     };
     asked.trust.is_some() || live.members.iter().any(is_replaced)
-}
-
-fn is_silence(why: &[Finding]) -> bool {
-    why.iter().all(|finding| finding.code == code::NO_ANSWER)
 }
 
 /// The recording of a cluster of which no member answers.

@@ -49,11 +49,11 @@ pub async fn survey(
 fn add_disks(remains: &mut Remains, disks: DiskInspections) -> Option<u64> {
     let revision = disks.inspections.values().flatten().filter_map(|found| found.revision).max();
     for (member, found) in disks.inspections {
-        let name = format!("the disk of `{member}`");
-        remains
-            .v2_keys
-            .extend(found.as_ref().map(|found| V2KeysReport { name, keys: found.v2_keys }));
-        remains.databases.extend(found.as_ref().map(|found| (member.clone(), found.database)));
+        if let Some(found) = &found {
+            let name = format!("the disk of `{member}`");
+            remains.v2_keys.push(V2KeysReport { name, keys: found.v2_keys });
+            remains.databases.insert(member.clone(), found.database);
+        }
         remains.survey.disks.insert(member, found.map(|found| found.disk));
     }
     remains.hosts = disks.hosts;
