@@ -20,7 +20,7 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
-use crate::cluster::op::{AlarmKind, Op};
+use crate::cluster::op::{AlarmKind, Channel, Op};
 use crate::evidence::recording::Recording;
 use crate::plan::document::Document;
 use crate::plan::progress::done::is_under_way;
@@ -263,16 +263,12 @@ impl<'p> Run<'p> {
         let answer = self.turn.answer.take().filter(|_| self.turn.sent.as_ref() == Some(action));
         let is_overdue =
             self.turn.condition == Some(Condition::AwaitsEffect) && self.turn.lasted >= ELECTION;
+        let disarms_no_space = action.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
         match answer {
             None if is_under_way(action, cluster) => Err(no_effect),
             None => Ok(()),
             Some(Ok(())) if is_overdue && is_resent(action.op()) => Ok(()),
-            Some(Ok(()))
-                if is_overdue
-                    && matches!(action.op(), Op::Disarm { alarm: AlarmKind::NoSpace }) =>
-            {
-                Err(alarm_is_back(evidence))
-            }
+            Some(Ok(())) if is_overdue && disarms_no_space => Err(alarm_is_back(evidence)),
             Some(Err(finding)) if finding.severity < Severity::Refusal => Err(finding),
             Some(answer) => {
                 self.turn.answer = Some(answer.clone());
@@ -339,28 +335,7 @@ impl<'p> Run<'p> {
 /// Whether an action that was accepted is sent again if its effect does not show. Raft may drop a change that etcd
 /// has accepted, and leadership may move back before the next observation. A script that has succeeded is not repeated.
 const fn is_resent(op: Op<'_>) -> bool {
-    match op {
-        Op::AddLearner { .. }
-        | Op::Promote
-        | Op::MoveLeader { .. }
-        | Op::UpdatePeerUrls { .. }
-        | Op::Remove
-        | Op::EnableDowngrade { .. }
-        | Op::CancelDowngrade => true,
-        Op::Start { .. }
-        | Op::Stop { .. }
-        | Op::Restart { .. }
-        | Op::Reboot { .. }
-        | Op::MoveData { .. }
-        | Op::Wipe { .. }
-        | Op::PutAside { .. }
-        | Op::Restore { .. }
-        | Op::ForceNewCluster { .. }
-        | Op::Backup { .. }
-        | Op::Compact { .. }
-        | Op::Defragment { .. }
-        | Op::Disarm { .. } => false,
-    }
+    matches!(op.channel(), Channel::Membership) || op.controls_downgrade()
 }
 
 /// An observation without evidence, which only the model's rules can judge.

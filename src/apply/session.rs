@@ -401,9 +401,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.progress.observe(look)
     }
 
+    /// Shows a line to the operator.
+    fn say(&mut self, line: impl Into<Text>) {
+        self.operator.show(Event::Output(&line.into()));
+    }
+
     /// Shows a line to the operator, and writes it to the journal.
-    fn tell(&mut self, line: &Text) -> Result<(), Finding> {
-        self.operator.show(Event::Output(line));
+    fn tell(&mut self, line: impl Into<Text>) -> Result<(), Finding> {
+        let line = line.into();
+        self.operator.show(Event::Output(&line));
         self.backend.write_journal(JournalLine::Remark(line.as_str()))
     }
 

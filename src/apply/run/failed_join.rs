@@ -141,15 +141,10 @@ impl FailedJoin {
 
     /// What was done about the learner's process.
     fn process(&self, plan: &Plan) -> Option<String> {
+        let driver = &plan.topology.driver;
+        let is_by_hand = self.stop.host_task().is_some_and(|task| driver.is_by_hand(&task));
         Some(match self.stopped.as_ref()? {
-            Ok(())
-                if self
-                    .stop
-                    .host_task()
-                    .is_some_and(|task| plan.topology.driver.is_by_hand(&task)) =>
-            {
-                "to stop its process, run the script above".to_owned()
-            }
+            Ok(()) if is_by_hand => "to stop its process, run the script above".to_owned(),
             Ok(()) => "its process was stopped".to_owned(),
             Err(error) => format!("its process may still run: {}", error.message.as_str()),
         })

@@ -50,11 +50,8 @@ impl Run<'_> {
         let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));
         let was_started = self.turn.sent.as_ref().is_some_and(|sent| sent.op().starts());
         let planned = self.current().and_then(|step| step.op().started_version(None));
-        if was_started
-            && planned
-                .zip(member.and_then(|member| member.version))
-                .is_some_and(|(planned, runs)| planned != runs)
-        {
+        let runs = member.and_then(|member| member.version);
+        if was_started && planned.zip(runs).is_some_and(|(planned, runs)| planned != runs) {
             return Some(
                 "it runs another version: install the etcd of the file there, then run it again",
             );

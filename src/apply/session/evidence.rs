@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::apply::{Event, MAX_AGE};
 use crate::backend::{Backend, Clock as _, Etcd as _};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
@@ -93,15 +93,6 @@ impl GatheredEvidence {
     pub(super) fn forget_start(&mut self) {
         self.for_start = None;
     }
-
-    pub(super) fn set_comparison(
-        &mut self,
-        comparison: Comparison,
-        seen: &Observation,
-        now: Duration,
-    ) {
-        self.data = Some(Dated::new(comparison, seen, now));
-    }
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
@@ -147,13 +138,16 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         };
         // A member that misses one comparison has not been cured by that.
         if now.groups.is_empty() && self.plan.unplanned_divergence(&before).is_some() {
-            return self.chores.evidence.set_comparison(before, seen, cluster.now());
+            return self.keep_comparison(before);
         }
         for why in now.unchecked.iter().filter(|why| !before.unchecked.contains(why)) {
-            let line = format!("the members' data was not compared in full: {}", why.as_str());
-            self.operator.show(Event::Output(&line.into()));
+            self.say(format!("the members' data was not compared in full: {}", why.as_str()));
         }
-        self.chores.evidence.set_comparison(now, seen, cluster.now());
+        self.keep_comparison(now);
+    }
+
+    pub(super) fn keep_comparison(&mut self, data: Comparison) {
+        self.chores.evidence.data = Some(Dated::new(data, &self.progress.seen, self.etcd.now()));
     }
 
     pub(super) async fn gather_for_start(&mut self, questions: StartQuestions) {

@@ -107,10 +107,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
         let Err(why) = out_of_service::write(&*self.etcd, member.id).await else { return Ok(()) };
         out_of_service::defer(&*self.etcd, &self.progress.seen, member.id)?;
-        self.tell(
-            &format!("only this machine has recorded that `afterStart` is due for {member}: {why}")
-                .into(),
-        )
+        self.tell(format!(
+            "only this machine has recorded that `afterStart` is due for {member}: {why}"
+        ))
     }
 
     /// Runs a hook. It counts as called even if it fails.

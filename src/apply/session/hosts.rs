@@ -28,7 +28,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
             && let Some(why) = self.reason_to_keep_data(live.id)
         {
-            self.tell(&format!("{live} {why}").into())?;
+            self.tell(format!("{live} {why}"))?;
             job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
         }
         self.record_outage(action).await?;
@@ -53,11 +53,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Ok(());
         }
         if is_shown {
-            let line = format!(
+            self.say(format!(
                 "there is no terminal to confirm this, so the next new process of {} counts as the restart",
                 action.member
-            );
-            self.operator.show(Event::Output(&line.into()));
+            ));
             return Ok(());
         }
         Err(Finding::error("E0426", format!("{} has to be done by hand", action.doing()))

@@ -32,6 +32,13 @@ pub(super) struct InstallState {
     pub called: BTreeSet<Name>,
 }
 
+/// The step that the hook is called for, with its member and its job.
+struct Occasion<'a> {
+    step: &'a Step,
+    member: &'a LiveMember,
+    job: Job,
+}
+
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Runs the hook before a step, and checks what it has installed.
     pub(super) async fn install(
@@ -42,16 +49,17 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     ) -> Result<(), Finding> {
         self.chores.installs.called.insert(step.action.member.clone());
         let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
-        self.record_install(version, member, &job).await?;
-        let installed = match self.call_install(version, step, member, &job).await {
-            Ok(()) => self.backend.hosts().check_installed(&job).await,
+        let at = &Occasion { step, member, job };
+        self.record_install(version, at).await?;
+        let installed = match self.call_install(version, at).await {
+            Ok(()) => self.backend.hosts().check_installed(&at.job).await,
             failed => failed,
         };
         let Err(failure) = installed else { return Ok(()) };
         if let Some(newer) = self.plan.version_to_put_back(step)
             && !self.limits.is_aborted()
         {
-            return Err(self.put_back(newer, step, member, &job, failure).await);
+            return Err(self.put_back(newer, at, failure).await);
         }
         Err(failure.details(member.version.map(|runs| {
             format!("{member} was not stopped by etcdplan; if it is down and cannot start, install etcd {runs} there again")
@@ -71,15 +79,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                     .is_some_and(|install| Some(install.version) == plan.version_to_install(step))
         };
         let Some(step) = plan.steps.iter().find(is_untried) else { return };
-        let member = self
-            .progress
-            .member(&step.action)
-            .filter(|member| member.endpoint.is_none() && !member.connected)
-            .cloned();
-        if let (Some(newer), Some(member), Some(job)) =
-            (plan.version_to_put_back(step), member, Job::for_step(plan, step, &seen))
+        if let Some(member) = self.progress.member(&step.action).cloned()
+            && member.endpoint.is_none()
+            && !member.connected
+            && let Some(newer) = plan.version_to_put_back(step)
+            && let Some(job) = Job::for_step(plan, step, &seen)
         {
-            *failure = self.put_back(newer, step, &member, &job, failure.clone()).await;
+            let at = &Occasion { step, member: &member, job };
+            *failure = self.put_back(newer, at, failure.clone()).await;
         }
     }
 
@@ -100,12 +107,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// The version of a member that is down counts as unknown anyway, and an alarm must not block its repair.
-    async fn record_install(
-        &mut self,
-        version: Version,
-        member: &LiveMember,
-        job: &Job,
-    ) -> Result<(), Finding> {
+    async fn record_install(&mut self, version: Version, at: &Occasion<'_>) -> Result<(), Finding> {
+        let Occasion { member, job, .. } = at;
         let (host, install) = (&job.place().host, Install::new(version, member));
         let is_marked =
             self.chores.installs.records.unproven(&self.progress.seen).of(member).is_some();
@@ -126,13 +129,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    async fn call_install(
-        &mut self,
-        version: Version,
-        step: &Step,
-        member: &LiveMember,
-        job: &Job,
-    ) -> Result<(), Finding> {
+    async fn call_install(&mut self, version: Version, at: &Occasion<'_>) -> Result<(), Finding> {
+        let Occasion { step, member, job } = at;
         let start = if step.op().restarts() {
             Job::start_of(self.plan, Some(step), member, &self.progress.seen)
         } else {
@@ -143,17 +141,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// Installs the newer etcd again, after the older one has failed in a downgrade. Returns that failure with the result.
-    async fn put_back(
-        &mut self,
-        newer: Version,
-        step: &Step,
-        member: &LiveMember,
-        job: &Job,
-        failure: Finding,
-    ) -> Finding {
+    async fn put_back(&mut self, newer: Version, at: &Occasion<'_>, failure: Finding) -> Finding {
+        let member = at.member;
         // The host is recorded already, so this does not fail.
-        let _ = self.record_install(newer, member, job).await;
-        match self.call_install(newer, step, member, job).await {
+        let _ = self.record_install(newer, at).await;
+        match self.call_install(newer, at).await {
             Ok(()) => failure.detail(format!(
                 "the hook has installed etcd {newer} on the host of {member} again"
             )),

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::apply::session::record::Record;
-use crate::apply::{Event, MAX_AGE};
 use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::model::ClusterModel;
@@ -128,7 +128,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             LockAttempt::BlockedByAlarm(warning) => {
                 let local =
                     self.etcd.lock_locally(self.progress.seen.cluster_id).map_err(no_lock)?;
-                self.operator.show(Event::Output(&warning.message));
+                self.say(warning.message);
                 RunLock::Local { _until_dropped: local }
             }
         };

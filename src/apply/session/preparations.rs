@@ -6,7 +6,7 @@ use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run::out_of_time;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Clock as _, Etcd as _, Hosts as _, JournalLine};
+use crate::backend::{Backend, Etcd as _, Hosts as _, JournalLine};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
@@ -55,17 +55,16 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let copied = self.backend.hosts().copy_ahead(&job, &mut on_progress).await;
         let aftermath =
             format!("{member} still runs on its old host, and the next run continues the copy");
-        self.tell(&copied.map_err(|failed| failed.detail(aftermath))?)
+        self.tell(copied.map_err(|failed| failed.detail(aftermath))?)
     }
 
     async fn force_snapshots(&mut self, members: &[LiveMember]) -> Result<(), Finding> {
         let names = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        self.tell(
-            &format!("appending empty log entries until there is a raft snapshot on {names}")
-                .into(),
-        )?;
+        self.tell(format!(
+            "appending empty log entries until there is a raft snapshot on {names}"
+        ))?;
         let entries = self.etcd.cause_raft_snapshots(members).await?;
-        self.operator.show(Event::Output(&format!("appended {entries} entries").into()));
+        self.say(format!("appended {entries} entries"));
         Ok(())
     }
 
@@ -75,7 +74,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let verified = self.etcd.verify(seen).await;
         self.operator.show(Event::Output(&verified.verdict(seen).into()));
         self.chores.prepared.record_hashes(self.plan, &verified, seen)?;
-        self.chores.evidence.set_comparison(verified.comparison, seen, self.etcd.now());
+        self.keep_comparison(verified.comparison);
         Ok(())
     }
 }

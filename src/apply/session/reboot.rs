@@ -124,7 +124,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if self.plan.reboots_by_hand() {
             self.reboot_by_hand(&job).await?;
         } else {
-            self.tell(&format!("rebooting `{}`", job.place().host).into())?;
+            self.tell(format!("rebooting `{}`", job.place().host))?;
             let say = &mut |line: Text| self.operator.show(Event::Output(&line));
             let (hosts, limit) = (self.backend.hosts(), self.limits.step_timeout);
             if let Err(failed) = hosts.reboot(self.plan, &job, boot.as_ref(), limit, say).await {
@@ -192,7 +192,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             }
         };
         if has_booted {
-            self.tell(&format!("the host of {member} is back").into())?;
+            self.tell(format!("the host of {member} is back"))?;
         }
         if is_accepted && !has_booted { Err(not_down) } else { Ok(has_booted) }
     }
@@ -246,7 +246,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if self.operator.confirm().await {
             return Ok(());
         }
-        self.tell(&format!("the next new process of {} counts as the reboot", job.member).into())
+        self.tell(format!("the next new process of {} counts as the reboot", job.member))
     }
 
     /// Whether the host no longer shows the boot that a request is to end.

@@ -2,7 +2,6 @@
 
 use std::mem;
 
-use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::apply::session::settings::SettingsState;
@@ -187,8 +186,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         )
         .await?;
         if written == Written::Deferred && !mem::replace(&mut self.record.was_deferred, true) {
-            let line = "until the alarm is gone, only this machine has the record of this apply";
-            self.operator.show(Event::Output(&line.into()));
+            self.say("until the alarm is gone, only this machine has the record of this apply");
         }
         self.record.settings.stored = self.record.settings.current.clone();
         Ok(())
@@ -196,7 +194,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     fn say_unrecorded(&mut self, what: &str, why: &Finding) {
         let why = why.details.first().unwrap_or(&why.message).as_str();
-        self.operator
-            .show(Event::Output(&format!("the cluster did not record {what}: {why}").into()));
+        self.say(format!("the cluster did not record {what}: {why}"));
     }
 }
