@@ -41,32 +41,23 @@ pub(crate) enum Program {
 }
 
 /// The helps that the program itself must recognize, to drop them or to word them for another reader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, strum::Display)]
 pub(crate) enum Remedy {
+    #[strum(to_string = "free space: `etcdplan apply -f FILE --free-space`")]
     FreeSpace,
+    #[strum(to_string = "if a majority is lost for good: `etcdplan recover -f FILE`")]
     Recover,
+    #[strum(
+        to_string = "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`"
+    )]
     LookElsewhere,
+    #[strum(to_string = "name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`")]
     NameKeyPair,
 }
 
 impl Remedy {
     pub(crate) fn stored_as(help: &Text) -> Option<Self> {
         Self::iter().find(|remedy| Text::from(remedy) == *help)
-    }
-}
-
-impl fmt::Display for Remedy {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::FreeSpace => "free space: `etcdplan apply -f FILE --free-space`",
-            Self::Recover => "if a majority is lost for good: `etcdplan recover -f FILE`",
-            Self::LookElsewhere => {
-                "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`"
-            }
-            Self::NameKeyPair => {
-                "name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"
-            }
-        })
     }
 }
 
