@@ -164,14 +164,30 @@ impl Report {
     fn fact(&self, name: &str) -> Option<&str> {
         self.facts.iter().find(|(known, _)| *known == name).map(|(_, fact)| fact.as_str())
     }
-
-    /// What a plan without steps says last if the cluster has no quorum.
-    fn outage(&self) -> Option<&Text> {
-        self.facts.iter().find(|(name, _)| *name == plan::STATE).map(|(_, words)| words)
-    }
 }
 
 impl Section {
+    /// A table whose columns of numbers follow those of text.
+    fn table(
+        title: &'static str,
+        texts: &[&'static str],
+        numbers: &[&'static str],
+        rows: impl IntoIterator<Item = Row>,
+    ) -> Self {
+        let texts = texts.iter().copied().map(Column::Text);
+        let columns = texts.chain(numbers.iter().copied().map(Column::Number)).collect();
+        Self { title, depth: Depth::Normal, columns, rows: rows.into_iter().collect() }
+    }
+
+    /// The lines of a diff, if there are any.
+    fn diff(title: &'static str, lines: impl IntoIterator<Item = Row>) -> Option<Self> {
+        Self::table(title, &[""], &[], lines).unless_empty()
+    }
+
+    fn unless_empty(self) -> Option<Self> {
+        (!self.rows.is_empty()).then_some(self)
+    }
+
     /// Whether any row is added, changed or removed.
     fn is_signed(&self) -> bool {
         self.rows.iter().any(|row| row.sign != Sign::Same)
@@ -234,6 +250,13 @@ impl Row {
     #[must_use]
     pub fn at(self, standing: Standing) -> Self {
         Self { standing: Some(standing), ..self }
+    }
+}
+
+impl Cell {
+    /// A figure, or a dash if it is not known.
+    fn or_dash(figure: Option<impl Display>) -> Self {
+        figure.map_or_else(|| "-".into(), Self::from)
     }
 }
 

@@ -6,7 +6,7 @@ use futures_util::future::{OptionFuture, join};
 use tokio::fs::File;
 use tokio::time::Instant;
 
-use crate::base::amount::{Size, date, now, seconds};
+use crate::base::amount::{Size, date, seconds};
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
 use crate::base::text::Text;
@@ -39,12 +39,9 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
         advice::complete(&mut checkup.warnings);
         advice::name_unfinished_command(&mut checkup.warnings, checkup.last_apply.as_ref());
     }
+    let depth = if args.verbose { Depth::Verbose } else { Depth::Normal };
     match args.format {
-        DoctorFormat::Text => console.print(&checkup.text(if args.verbose {
-            Depth::Verbose
-        } else {
-            Depth::Normal
-        }))?,
+        DoctorFormat::Text => console.print(&checkup.text(depth))?,
         DoctorFormat::Json => console.print_json(&json::write(&checkup))?,
         DoctorFormat::Html => console.print(&checkup.html())?,
     };
@@ -221,7 +218,7 @@ fn of_backup(path: &Path, console: Console) -> Result<Checkup, Finding> {
     let mut seen = Examination::default();
     seen.set_keyspace(keys);
     seen.skip("speed, health, certificates and the quota", "a backup does not show them");
-    Ok(Checkup::of_backup(&name, &now(), contents.alarms().collect(), seen))
+    Ok(Checkup::of_backup(&name, contents.alarms().collect(), seen))
 }
 
 /// Returns a function that takes the bytes done so far, and draws a bar for each new percent.

@@ -67,7 +67,6 @@ pub(crate) fn topology_file(
     (file.text, file.warnings)
 }
 
-/// The file being built.
 #[derive(Default)]
 struct File {
     text: String,
@@ -82,6 +81,10 @@ impl File {
     fn line(&mut self, line: &str) {
         self.text.push_str(line);
         self.text.push('\n');
+    }
+
+    fn comment(&mut self, indent: &str, words: impl Into<Text>) {
+        self.line(&format!("{indent}# {}", words.into().as_str()));
     }
 
     fn cluster(&mut self, live: &Observation, name: Option<&str>) {
@@ -154,7 +157,7 @@ impl File {
     fn member(&mut self, member: &LiveMember) {
         let (peers, clients) = (self.own(&member.peer_urls), self.own(&member.client_urls));
         let name = self.name(member);
-        let (mut comments, mut guesses) = (Vec::new(), Vec::new());
+        let mut guesses = Vec::new();
         if Some(&name) != member.name.as_ref() {
             guesses.push(match &member.name {
                 Some(name) => format!("its name `{name}` is invalid or already in use"),
@@ -164,7 +167,7 @@ impl File {
         let mut clients = clients.to_vec();
         if clients.is_empty() {
             guesses.push("it advertises no client URL that others can use".to_owned());
-            let host = member.peer_urls.first().map(Url::host).unwrap_or_default();
+            let host = member.peer_urls.first_host();
             clients.push(Url::observed("http://127.0.0.1:2379").on_host(host));
         } else {
             let is_dropped = |url: &&Url| !url.is_socket() && !clients.contains(url);
@@ -175,15 +178,12 @@ impl File {
         let clients: Urls = clients.into_iter().chain(sockets).collect();
         if !guesses.is_empty() {
             let message = format!("the entry of member {} contains guessed values", member.id);
-            let finding = Finding::warning("W0601", message);
-            let finding = finding.details(&guesses);
             let help = "correct the entry, and review the plan before you apply it";
-            comments = guesses;
-            comments.push(help.to_owned());
-            self.warnings.push(finding.help(help));
-        }
-        for comment in comments {
-            self.line(&format!("  # {}", Text::from(comment).as_str()));
+            self.warnings.push(Finding::warning("W0601", message).details(&guesses).help(help));
+            for guess in &guesses {
+                self.comment("  ", guess);
+            }
+            self.comment("  ", help);
         }
         self.line(&format!("  - name: {}", scalar(&name)));
         self.line(&format!("    peerURLs: {}", list(&peers)));

@@ -36,7 +36,6 @@ pub(super) fn aligned(
 /// The lines of each cell of a row.
 type Texts = Vec<Vec<String>>;
 
-/// How wide each column is.
 fn widths(rows: &[Texts]) -> Vec<usize> {
     let mut widths = Vec::new();
     for cells in rows {

@@ -28,7 +28,7 @@ const SCREEN: usize = 40;
 const OUTAGE_LINES: usize = 14;
 
 /// An examination with its verdicts. Every format and the exit code follow from this.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Checkup {
     format_version: &'static str,
@@ -123,13 +123,8 @@ impl Checkup {
     }
 
     /// `alarms` are those that the backup would bring back.
-    pub(crate) fn of_backup(
-        file: &str,
-        time: &str,
-        alarms: Vec<Finding>,
-        seen: Examination,
-    ) -> Self {
-        Self::new(file, time, [diagnose(&seen), alarms].concat(), seen)
+    pub(crate) fn of_backup(file: &str, alarms: Vec<Finding>, seen: Examination) -> Self {
+        Self::new(file, &now(), [diagnose(&seen), alarms].concat(), seen)
     }
 
     fn new(subject: &str, time: &str, all: Vec<Finding>, seen: Examination) -> Self {
@@ -138,16 +133,11 @@ impl Checkup {
         Self {
             format_version: OUTPUT_VERSION,
             subject,
-            cluster_id: None,
-            last_apply: None,
             observed_at,
             findings,
             warnings,
-            causes: Vec::new(),
-            hosts: None,
-            standing: None,
-            unanswered: None,
             seen,
+            ..Self::default()
         }
     }
 
@@ -221,12 +211,10 @@ impl Checkup {
 
     /// What the members that are down mean for the cluster.
     fn state(&self) -> String {
-        let Some(standing @ Standing { voters, healthy }) = self.standing else {
-            return self
-                .unanswered
-                .as_ref()
-                .map(|_| " No member answers.".to_owned())
-                .unwrap_or_default();
+        let standing @ Standing { voters, healthy } = match self.standing {
+            Some(standing) => standing,
+            None if self.unanswered.is_some() => return " No member answers.".to_owned(),
+            None => return String::new(),
         };
         let serve = format!(
             "{healthy} of {} serve{}",

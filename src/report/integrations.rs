@@ -9,7 +9,7 @@ use crate::base::finding::Severity;
 use crate::base::text::Text;
 use crate::plan::{Plan, Summary};
 use crate::report::aligned::bare;
-use crate::report::plan::{CLUSTER, FILE, REFUSED};
+use crate::report::plan::{CLUSTER, FILE, REFUSED, STATE};
 use crate::report::view::graph;
 use crate::report::{
     Depth, GraphStep, PlanView, Planned, Reader, Report, Section, explanation, of_file, settings,
@@ -70,8 +70,8 @@ pub(crate) fn mermaid(files: &[Planned]) -> String {
 
 /// The headline, which alone must not pass for good news in an outage.
 fn result(report: &Report) -> String {
-    let parts = [&report.headline].into_iter().chain(report.outage());
-    parts.map(Text::as_str).collect::<Vec<_>>().join(" ")
+    let parts = [report.headline.as_str()].into_iter().chain(report.fact(STATE));
+    parts.collect::<Vec<_>>().join(" ")
 }
 
 /// A Mermaid label. Whatever could be syntax or markup becomes an entity.
@@ -106,12 +106,12 @@ fn totals(plans: &[Summary], failed: usize) -> String {
 ///
 /// <https://docs.github.com/en/actions/reference/workflows-and-actions/workflow-commands>
 pub fn github(report: &Report) -> String {
-    let file = report.fact(FILE);
+    let file = property(report.fact(FILE).unwrap_or_default());
     let findings = report.findings.iter().map(|finding| {
         let command = if finding.severity == Severity::Warning { "warning" } else { "error" };
         let place = match finding.at.first() {
             Some(at) => format!("file={},line={},col={}", property(&at.file), at.line, at.column),
-            None => format!("file={}", property(file.unwrap_or_default())),
+            None => format!("file={file}"),
         };
         let lines = explanation(finding);
         let lines: Vec<_> =
@@ -120,7 +120,6 @@ pub fn github(report: &Report) -> String {
         format!("::{command} {place},title={code}::{message}\n")
     });
     let (title, headline) = (property(&bare(&report.subject)), value(&result(report)));
-    let file = property(file.unwrap_or_default());
     let notice = format!("::notice file={file},title={title}::{headline}\n");
     let diffs =
         report.sections.iter().filter(|section| section.title == settings::TITLE).map(|section| {

@@ -13,7 +13,7 @@ use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::plan::summary::Turnover;
-use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
+use crate::report::{Cell, Depth, Row, Section, Sign, code};
 
 pub(super) const TITLE: &str = "Members";
 
@@ -45,9 +45,8 @@ pub(super) fn members(plan: &Document) -> Section {
     rows.sort_by_cached_key(|(name, row)| (name.len(), name.clone(), row.sign));
     let depth =
         if plan.steps.is_empty() && plan.applyable { Depth::Verbose } else { Depth::Normal };
-    let columns = ["member", "peer URL", "state"].map(Column::Text).into();
-    let rows = rows.into_iter().map(|(_, row)| row).collect();
-    Section { title: TITLE, depth, columns, rows }
+    let rows = rows.into_iter().map(|(_, row)| row);
+    Section { depth, ..Section::table(TITLE, &["member", "peer URL", "state"], &[], rows) }
 }
 
 /// The state to show for a member. A recovery models some members as having no data although they may have it, and some
@@ -96,8 +95,7 @@ pub(super) fn versions(plan: &Plan) -> Option<Section> {
         }
     }
     let rows = lines.into_iter().map(|(sign, version)| Row::new(sign, [format!("etcd {version}")]));
-    let (columns, rows) = (vec![Column::Text("")], rows.collect::<Vec<_>>());
-    (!rows.is_empty()).then_some(Section { title: "Version", depth: Depth::Normal, columns, rows })
+    Section::diff("Version", rows)
 }
 
 /// Where clients reach the cluster, if that changes.
@@ -105,9 +103,7 @@ pub(super) fn endpoints(plan: &Plan) -> Option<Section> {
     let (added, removed) = plan.endpoints();
     let row = |sign| move |url| Row::new(sign, [code(url)]);
     let rows = removed.iter().map(row(Sign::Remove)).chain(added.iter().map(row(Sign::Add)));
-    let (columns, rows) = (vec![Column::Text("")], rows.collect::<Vec<_>>());
-    let is_shown = !plan.steps.is_empty() && !rows.is_empty();
-    is_shown.then_some(Section { title: "Client endpoints", depth: Depth::Normal, columns, rows })
+    Section::diff("Client endpoints", rows).filter(|_| !plan.steps.is_empty())
 }
 
 /// The lines of the file that differ, for members that stay.
@@ -132,9 +128,7 @@ pub(super) fn difference(plan: &Plan) -> Option<Section> {
         };
         Row::new(sign, [code(line.value().trim_end())])
     });
-    let (columns, rows) = (vec![Column::Text("")], rows.collect::<Vec<_>>());
-    let title = "Difference between the cluster and the file";
-    (!rows.is_empty()).then_some(Section { title, depth: Depth::Normal, columns, rows })
+    Section::diff("Difference between the cluster and the file", rows)
 }
 
 /// A member in the syntax of the topology file.

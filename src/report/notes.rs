@@ -47,13 +47,10 @@ pub(super) fn before_steps(plan: &Document, reader: Reader, depth: Depth) -> Vec
 fn what_matches(plan: &Document, worst_problem: Option<&Finding>) -> String {
     let has_settings = plan.topology.members.iter().any(|entry| !settings_of(entry).is_empty());
     let (file, spare) = (code(&plan.source.file), counted(plan.summary.min_can_lose, "voter"));
-    match (has_settings, worst_problem.map(|problem| problem.message.as_str())) {
-        (false, None) => format!("The cluster matches {file}, and can lose {spare}."),
-        (false, Some(why)) => format!("The cluster matches {file}, but it is not healthy: {why}."),
-        (true, None) => format!("The cluster has the members of {file}, and can lose {spare}."),
-        (true, Some(why)) => {
-            format!("The cluster has the members of {file}, but it is not healthy: {why}.")
-        }
+    let matches = if has_settings { "has the members of" } else { "matches" };
+    match worst_problem.map(|problem| problem.message.as_str()) {
+        None => format!("The cluster {matches} {file}, and can lose {spare}."),
+        Some(why) => format!("The cluster {matches} {file}, but it is not healthy: {why}."),
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Repor
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     let mut findings = unreported(&problems, plan).chain(plan.findings.clone()).collect::<Vec<_>>();
     findings.sort_by_key(rank);
-    let members = Some(members(plan)).filter(|members| !members.rows.is_empty());
+    let members = members(plan).unless_empty();
     let [difference, endpoints] =
         if plan.leaves_file_out() { [None, None] } else { [difference(plan), endpoints(plan)] };
     let sections = [members, difference, steps(plan, reader, depth), endpoints].into_iter();

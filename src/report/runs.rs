@@ -12,7 +12,7 @@ use crate::plan::purpose::Purpose;
 use crate::report::aligned::aligned;
 use crate::report::plan::CLUSTER;
 use crate::report::text::paint;
-use crate::report::{Column, Depth, PlanView, Reader, Row, Section, Sign, bare, settings, title};
+use crate::report::{Depth, PlanView, Reader, Row, Section, Sign, bare, settings, title};
 
 /// One `apply`, as its journal has it.
 #[derive(Debug, Serialize)]
@@ -67,9 +67,7 @@ impl PastRun {
     pub(crate) fn table(runs: &[Self]) -> String {
         let headings = ["time", "plan", "user", "cluster", "result", "planned change"];
         let rows = [Row::new(Sign::Same, headings)].into_iter().chain(runs.iter().map(Self::row));
-        let columns = headings.map(Column::Text).into();
-        let section =
-            Section { title: "Runs", depth: Depth::Normal, columns, rows: rows.collect() };
+        let section = Section::table("Runs", &headings, &[], rows);
         let lines = aligned(&section, usize::MAX, paint).into_iter().skip(1).flatten();
         lines.map(|line| line.trim_start().to_owned() + "\n").collect()
     }

@@ -8,7 +8,7 @@ use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
-use crate::report::{Column, Depth, Reader, Row, Section, Sign, code, recorded_settings};
+use crate::report::{Reader, Row, Section, Sign, code, recorded_settings};
 use crate::topology::{DriverKind, SettingsPolicy};
 
 pub(super) const TITLE: &str = "Settings";
@@ -33,8 +33,7 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
     if rows.is_empty() {
         rows = recorded_settings::rows(plan);
     }
-    let columns = vec![Column::Text("")];
-    (!rows.is_empty()).then_some(Section { title: TITLE, depth: Depth::Normal, columns, rows })
+    Section::diff(TITLE, rows)
 }
 
 /// Whether `--check-hosts` would show a diff in place of the names of settings.

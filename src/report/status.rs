@@ -17,7 +17,7 @@ use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
 use crate::evidence::hosts::Hosts;
 use crate::report::members::{condition, state};
-use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
+use crate::report::{Cell, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
 
 pub(crate) use fleet::FileStatus;
@@ -30,7 +30,7 @@ pub fn status(live: &Observation, cluster: &str) -> Report {
 }
 
 /// A live cluster and what is wrong with it. Every format and the exit code follow from this.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Status {
     pub live: Observation,
     /// The cluster's name in the topology file.
@@ -55,11 +55,7 @@ impl Status {
             warnings: nearly_full(&live).into_iter().chain(live.another_cluster()).collect(),
             live,
             name: name.map(str::to_owned),
-            data: Comparison::default(),
-            verification: None,
-            databases: Databases::default(),
-            certificates: Certificates::default(),
-            hosts: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -187,23 +183,20 @@ pub(super) fn subject(cluster: &str, problems: &[Finding]) -> Text {
 }
 
 fn members(live: &Observation, members: &[&LiveMember]) -> Section {
-    let texts = ["member", "client URL", "state"].map(Column::Text);
-    let numbers = ["etcd", "database", "behind"].map(Column::Number);
     let rows = members.iter().map(|member| {
         let urls: Vec<_> = member.client_urls.iter().map(code).collect();
-        let known = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned()).into();
         let cells = [
             code(member).into(),
             urls.join(", ").into(),
             state(live, member),
-            known(member.version.map(|version| version.to_string())),
-            known(member.db_size.map(|size| size.to_string())),
-            known(member.lag.map(|lag| lag.to_string())),
+            Cell::or_dash(member.version),
+            Cell::or_dash(member.db_size),
+            Cell::or_dash(member.lag),
         ];
         Row::new(Sign::Same, cells)
     });
-    let (columns, rows) = (texts.into_iter().chain(numbers).collect(), rows.collect());
-    Section { title: "Members", depth: Depth::Normal, columns, rows }
+    let numbers = ["etcd", "database", "behind"];
+    Section::table("Members", &["member", "client URL", "state"], &numbers, rows)
 }
 
 fn down(live: &Observation, member: &LiveMember) -> Finding {

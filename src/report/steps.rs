@@ -91,11 +91,8 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     if let Some((_, host)) = copied_ahead.filter(|(before, _)| *before == step.id) {
         return format!("copy the data of {member} to {}, then {what}", code(&host)).into();
     }
-    format!("{what}{}", by_hand(step)).into()
-}
-
-fn by_hand(step: &Step) -> &'static str {
-    if step.by == Performer::Hand { " (by hand)" } else { "" }
+    let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
+    format!("{what}{by_hand}").into()
 }
 
 /// What was measured of a member's database. After a compaction, the expected size is only a guess. Otherwise it is the

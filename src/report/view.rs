@@ -7,7 +7,7 @@ use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
 use crate::report::effects::Effects;
-use crate::report::plan::for_reader;
+use crate::report::plan::{STATE, for_reader};
 use crate::report::{Depth, Reader, Report, Section, members, recorded_settings, settings, title};
 
 /// A plan of any format.
@@ -110,7 +110,7 @@ fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
         .sections
         .splice(place..place, members::versions(plan).into_iter().chain(settings::section(plan)));
     // In an outage, nothing must follow the note that says so.
-    if plan.steps.is_empty() && report.outage().is_none() {
+    if plan.steps.is_empty() && report.fact(STATE).is_none() {
         report.notes.extend(settings::not_compared(plan, reader));
         report.notes.extend(recorded_settings::notes(plan));
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::text::Text;
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, Hosts, Supervisor, unchecked};
@@ -77,10 +76,6 @@ impl File {
             Some(Err(why)) => self.warnings.push(unchecked(why)),
             None => {}
         }
-    }
-
-    fn comment(&mut self, indent: &str, words: String) {
-        self.line(&format!("{indent}# {}", Text::from(words).as_str()));
     }
 }
 

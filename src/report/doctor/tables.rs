@@ -144,29 +144,26 @@ fn latencies(seen: &Examination, depth: Depth) -> Section {
             Row::new(Sign::Same, cells)
         }));
     }
-    table("Latency: median / p99", &["kind", "member"], &["now", "since start", "limit"], rows)
+    let numbers = ["now", "since start", "limit"];
+    Section::table("Latency: median / p99", &["kind", "member"], &numbers, rows)
 }
 
 pub(super) fn processes(seen: &Examination) -> Section {
     let rows = seen.processes().map(|(member, process)| {
         let files = process.open_files.zip(process.open_files_limit);
         let cells = [
-            Some(code(member)),
-            process.cpu_percent.map(|percent| format!("{percent} %")),
-            process.resident_bytes.map(|bytes| Size(bytes).to_string()),
-            files.map(|(open, limit)| format!("{open} / {limit}")),
-            Some(process.watchers.to_string()),
-            Some(process.per_second.reads.to_string()),
-            Some(process.per_second.logins.to_string()),
+            code(member).into(),
+            Cell::or_dash(process.cpu_percent.map(|percent| format!("{percent} %"))),
+            Cell::or_dash(process.resident_bytes.map(Size)),
+            Cell::or_dash(files.map(|(open, limit)| format!("{open} / {limit}"))),
+            process.watchers.into(),
+            process.per_second.reads.into(),
+            process.per_second.logins.into(),
         ];
-        Row::new(Sign::Same, cells.map(|cell| cell.unwrap_or("-".to_owned())))
+        Row::new(Sign::Same, cells)
     });
-    table(
-        "Processes",
-        &["member"],
-        &["CPU", "memory", "files", "watchers", "reads/s", "logins/s"],
-        rows.collect(),
-    )
+    let numbers = ["CPU", "memory", "files", "watchers", "reads/s", "logins/s"];
+    Section::table("Processes", &["member"], &numbers, rows)
 }
 
 pub(super) fn events(seen: &Examination) -> Section {
@@ -184,7 +181,7 @@ pub(super) fn events(seen: &Examination) -> Section {
         Row::new(Sign::Same, cells)
     });
     let numbers = ["uptime", "elections", "failed", "pending", "slow applies", "slow watchers"];
-    table("Load: in the window / since start", &["member"], &numbers, rows.collect())
+    Section::table("Load: in the window / since start", &["member"], &numbers, rows)
 }
 
 pub(super) fn databases(seen: &Examination) -> Section {
@@ -200,12 +197,8 @@ pub(super) fn databases(seen: &Examination) -> Section {
         ];
         Row::new(Sign::Same, cells)
     });
-    table(
-        "Databases",
-        &["member"],
-        &["size", "free", "quota", "keys", "revision", "compacted"],
-        rows.collect(),
-    )
+    let numbers = ["size", "free", "quota", "keys", "revision", "compacted"];
+    Section::table("Databases", &["member"], &numbers, rows)
 }
 
 /// The prefixes to show, the largest first. Without `-v`, only those with 1 % of the bytes or keys.
@@ -286,19 +279,6 @@ fn first(keys: &[NamedUsage], depth: Depth) -> impl Iterator<Item = &NamedUsage>
     keys.iter().take(if depth == Depth::Verbose { usize::MAX } else { KEYS })
 }
 
-fn table(
-    title: &'static str,
-    texts: &[&'static str],
-    numbers: &[&'static str],
-    rows: Vec<Row>,
-) -> Section {
-    let columns = texts
-        .iter()
-        .map(|text| Column::Text(text))
-        .chain(numbers.iter().map(|number| Column::Number(number)));
-    Section { title, depth: Depth::Normal, columns: columns.collect(), rows }
-}
-
 /// A name can have any length, so it comes after the numbers.
 fn with_names<const N: usize>(
     title: &'static str,
@@ -306,7 +286,7 @@ fn with_names<const N: usize>(
     rows: impl Iterator<Item = [String; N]>,
 ) -> Section {
     let mut section =
-        table(title, &[], numbers, rows.map(|cells| Row::new(Sign::Same, cells)).collect());
+        Section::table(title, &[], numbers, rows.map(|cells| Row::new(Sign::Same, cells)));
     section.columns.push(Column::Text("name"));
     section
 }

@@ -9,7 +9,7 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::certificates::WARNING_DAYS;
 use crate::evidence::hosts::{FileState, HostFacts, Hosts, Site, unchecked};
-use crate::report::{Cell, Column, Depth, Report, Row, Section, Sign, code};
+use crate::report::{Cell, Report, Row, Section, Sign, code};
 
 const DAY: i64 = 24 * 60 * 60;
 
@@ -94,10 +94,7 @@ impl HostStatus {
 }
 
 pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
-    let texts = ["member", "host", "supervisor"].map(Column::Text);
-    let numbers = ["installed", "free", "cert days"].map(Column::Number);
     let rows = hosts.iter().map(|status| {
-        let known = |value: Option<String>| Cell::from(value.unwrap_or_else(|| "-".to_owned()));
         let supervisor = match status.supervisor.as_deref() {
             Some(manifest) if manifest.starts_with('/') => "static pod".to_owned(),
             Some(unit) => code(unit),
@@ -110,14 +107,14 @@ pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
             code(&status.member).into(),
             code(&status.host).into(),
             format!("{supervisor}{state}").into(),
-            known(status.installed_version.map(|version| version.to_string())),
-            known(status.free_bytes.map(|bytes| Size(bytes).to_string())),
-            Cell { is_alarming, ..known(status.certificate_days.map(|days| days.to_string())) },
+            Cell::or_dash(status.installed_version),
+            Cell::or_dash(status.free_bytes.map(Size)),
+            Cell { is_alarming, ..Cell::or_dash(status.certificate_days) },
         ];
         Row::new(Sign::Same, cells)
     });
-    let (columns, rows) = (texts.into_iter().chain(numbers).collect(), rows.collect());
-    (!hosts.is_empty()).then_some(Section { title: "Hosts", depth: Depth::Normal, columns, rows })
+    let numbers = ["installed", "free", "cert days"];
+    Section::table("Hosts", &["member", "host", "supervisor"], &numbers, rows).unless_empty()
 }
 
 fn certificate_days(facts: &HostFacts) -> Option<i64> {

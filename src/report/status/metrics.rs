@@ -1,9 +1,8 @@
 //! A cluster's status in the text format of Prometheus.
 
-use std::time::UNIX_EPOCH;
-
 use strum::IntoEnumIterator as _;
 
+use crate::base::amount::seconds;
 use crate::base::version::Version;
 use crate::cluster::member::Role;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -52,11 +51,9 @@ impl Gauges {
     fn cluster(&mut self, status: &Status) {
         let (live, standing) = (&status.live, status.live.standing());
         self.gauge("cluster_info", "The cluster version.").sample(&[version(live.version)], 1);
-        if let Ok(time) = humantime::parse_rfc3339(&live.observed_at)
-            && let Ok(since) = time.duration_since(UNIX_EPOCH)
-        {
+        if let Some(time) = seconds(&live.observed_at) {
             self.gauge("observed_timestamp_seconds", "When the cluster was observed.");
-            self.sample(&[], since.as_secs());
+            self.sample(&[], time);
         }
         self.gauge("voters", "Members that vote.").sample(&[], standing.voters);
         self.gauge("healthy_voters", "Voters that serve reads.").sample(&[], standing.healthy);
