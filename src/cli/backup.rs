@@ -161,19 +161,10 @@ async fn sources(
         let message = format!("the backup may lack the last writes: {source} is {}", source.health);
         console.report(&[Finding::warning("W0470", message)]);
     }
-    warn_of_v2_keys(cluster, &live, wanted, console).await;
-    Ok(live)
-}
-
-/// Warns before a backup if the cluster has v2 keys, which no backup contains.
-pub(super) async fn warn_of_v2_keys(
-    cluster: &Cluster,
-    live: &Observation,
-    wanted: Option<&Wanted>,
-    console: Console,
-) {
+    // No backup contains v2 keys.
     let topology = wanted.map(|wanted| &wanted.topology);
-    console.report(v2::warning("the backup", &cluster.v2_keys(live).await, topology).as_slice());
+    console.report(v2::warning("the backup", &cluster.v2_keys(&live).await, topology).as_slice());
+    Ok(live)
 }
 
 /// The folder for the backup. An empty path means the working directory.

@@ -43,7 +43,6 @@ pub(super) struct Wanted {
     pub(super) extra_policy: ExtraPolicy,
     pub(super) hooks: Hooks,
     pub(super) access: SshAccess,
-    /// Warnings about the file.
     pub(super) warnings: Vec<Finding>,
 }
 

@@ -160,7 +160,7 @@ impl OneFile<'_> {
             recording.clone()
         };
         let live = file::observation(&recording)?;
-        if args.hosts.need_hosts() && live.evidence.hosts.is_none() {
+        if (args.hosts.check_hosts || args.hosts.sync_settings) && live.evidence.hosts.is_none() {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
             return Err(Finding::error("E0001", message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
@@ -199,14 +199,7 @@ impl OneFile<'_> {
             if let Some(words) = outage(plan).filter(|_| is_data) {
                 console.note(words);
             }
-            let is_unfinished = plan.needs_run() || plan.leaves_earlier_work();
-            return Ok(if args.detailed_exitcode && is_unfinished {
-                Exit::Changes
-            } else {
-                Exit::Done
-            });
-        }
-        if args.output.format == Format::Text {
+        } else if args.output.format == Format::Text {
             let command = match &saved {
                 Some(path) => {
                     let of_plan = [
@@ -235,7 +228,8 @@ impl OneFile<'_> {
             };
             console.note(format!("To perform it: `{command}`"));
         }
-        Ok(if args.detailed_exitcode { Exit::Changes } else { Exit::Done })
+        let has_work = plan.needs_run() || plan.leaves_earlier_work();
+        Ok(if args.detailed_exitcode && has_work { Exit::Changes } else { Exit::Done })
     }
 
     fn fail(self, findings: &[Finding], console: Console) -> Result<Exit, Vec<Finding>> {
@@ -307,15 +301,11 @@ pub(super) fn fail(
         Format::Markdown => markdown(&report),
         Format::Html => html(&report),
         Format::Github => github(&report),
-        Format::Text | Format::Json | Format::Dot | Format::Gitlab | Format::Mermaid => {
-            String::new()
-        }
+        _ => String::new(),
     })?;
-    console.report(findings);
-    Ok(Exit::after(findings))
+    Ok(console.fail(findings))
 }
 
-/// Prints a plan in a format.
 pub(super) fn print(
     plan: impl Into<PlanView>,
     format: Format,

@@ -273,17 +273,12 @@ impl ProgressView {
         };
         // A member needs a moment to apply its own promotion. If the quorum does not return, the next wait reports
         // that.
-        let is_settling = |standing: Standing| {
-            !standing.has_quorum() && self.promotions.contains(&(self.done + 1))
+        let is_promotion = self.promotions.contains(&(self.done + 1));
+        let standing = match self.standing {
+            Some(now) if is_promotion && !now.has_quorum() => counted(now.voters, "voter"),
+            Some(now) => in_words(now),
+            None => String::new(),
         };
-        let words = |standing: Standing| {
-            if is_settling(standing) {
-                counted(standing.voters, "voter")
-            } else {
-                in_words(standing)
-            }
-        };
-        let standing = self.standing.map(words).unwrap_or_default();
         if self.console.can_redraw {
             let sign = if is_unicode() { '✓' } else { '+' };
             self.console.note(format!("  `{sign}` {}  {standing}   {time}", self.step()));

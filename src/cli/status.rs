@@ -96,14 +96,11 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
     let mut all = block_on(async { Ok(fleet::concurrently(examining).await) })?;
     add_duplicates(&mut all, &files, &fleet);
 
-    let exits = all.iter().map(|file| file.status.as_ref().map_or(Exit::Error, exit));
-    let worst = Exit::worst(&exits.collect::<Vec<_>>());
+    let exit_of = |file: &FileStatus| file.status.as_ref().map_or(Exit::Error, exit);
     match args.format {
         StatusFormat::Text => {
             console.print(&FileStatus::table(&all))?;
-            let is_unwell =
-                |file: &&FileStatus| file.status.as_ref().map_or(Exit::Error, exit) != Exit::Done;
-            if let Some(FileStatus { file, .. }) = all.iter().find(is_unwell) {
+            if let Some(FileStatus { file, .. }) = all.iter().find(|it| exit_of(it) != Exit::Done) {
                 let command = args::command_line(&["status", "-f", file], &["file", "recursive"]);
                 console.note(format!("For the details of a cluster: {}", report::code(command)));
             }
@@ -115,7 +112,7 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
         }
         StatusFormat::Prometheus => return console.print(&FileStatus::metrics(&all)),
     }
-    Ok(worst)
+    Ok(Exit::worst(&all.iter().map(exit_of).collect::<Vec<_>>()))
 }
 
 async fn examine_file(file: &FleetFile, args: &args::Status, console: Console) -> FileStatus {

@@ -43,38 +43,31 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
     if args.yes {
         return Ok(());
     }
-    let cluster = &plan.topology.cluster.name;
+    let cluster = plan.topology.cluster.name.as_str();
     // A recovery drops voters too, without a `remove` step.
     let leaving = plan.turnover().leaving;
     let voters = plan.base.voters().filter(|voter| leaving.contains(&plan.name(voter)));
     let mut removed: Vec<_> = voters.map(ToString::to_string).collect();
     removed.sort();
     let (now, least) = (plan.base.standing().can_lose(), plan.summary.min_can_lose);
-    if plan.purpose() == Purpose::RollBack {
-        let question = format!(
-            "This stops `{cluster}`, and discards all writes after the backup. To continue,"
-        );
-        ask(&question, cluster, console)
+    let (effect, answer) = if plan.purpose() == Purpose::RollBack {
+        (format!("This stops `{cluster}`, and discards all writes after the backup"), cluster)
     } else if plan.purpose() == Purpose::Bootstrap {
-        ask(&format!("This creates `{cluster}`. To continue,"), "yes", console)
+        (format!("This creates `{cluster}`"), "yes")
     } else if plan.steps.iter().any(restores_backup) {
-        let question = format!(
-            "This restores `{cluster}`, and discards all writes after the backup. To continue,"
-        );
-        ask(&question, cluster, console)
+        (format!("This restores `{cluster}`, and discards all writes after the backup"), cluster)
     } else if !removed.is_empty() {
-        let question =
-            format!("This removes {} from `{cluster}`. To continue,", removed.join(" and "));
-        ask(&question, cluster, console)
+        (format!("This removes {} from `{cluster}`", removed.join(" and ")), cluster)
     } else if least < now {
         let standing = match least {
             ..0 => "takes no writes for a while".to_owned(),
             _ => format!("can lose {least} instead of {now} for a while"),
         };
-        ask(&format!("`{cluster}` {standing}. To continue,"), cluster, console)
+        (format!("`{cluster}` {standing}"), cluster)
     } else {
-        ask(&format!("This changes `{cluster}`. To continue,"), "yes", console)
-    }
+        (format!("This changes `{cluster}`"), "yes")
+    };
+    ask(&format!("{effect}. To continue,"), answer, console)
 }
 
 fn restores_backup(step: &Step) -> bool {

@@ -15,12 +15,6 @@ pub(in crate::cli) struct HostFlags {
     pub sync_settings: bool,
 }
 
-impl HostFlags {
-    pub(in crate::cli) const fn need_hosts(self) -> bool {
-        self.check_hosts || self.sync_settings
-    }
-}
-
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct Login {
