@@ -33,7 +33,6 @@ mod subprocess;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use futures_util::future::join_all;
 
@@ -50,7 +49,7 @@ use crate::evidence::secret::Secrets;
 use crate::plan::document::Document;
 // The released type has the name `Job` in this module.
 use crate::plan::job::Job as HostJob;
-use crate::topology::{DriverKind, SshAccess, Topology};
+use crate::topology::{DriverKind, Topology};
 
 use disks::Inspected;
 use exec::ExecDriver;
@@ -100,7 +99,7 @@ impl Machines {
     pub fn new(topology: &Topology, folder: &Path) -> Result<Self, Finding> {
         let driver = match topology.driver.kind {
             DriverKind::Ssh => HostDriver::Ssh(Box::new(SshDriver::new(topology, folder))),
-            DriverKind::Manual => HostDriver::Manual(ManualDriver::new(topology)),
+            DriverKind::Manual => HostDriver::Manual(ManualDriver { topology: topology.clone() }),
             DriverKind::Process => HostDriver::Process(ProcessDriver::new(topology, folder)),
             DriverKind::Exec => HostDriver::Exec(ExecDriver::new(topology, folder)),
         };
@@ -124,50 +123,14 @@ impl Machines {
         Self { secrets: secrets.clone(), ..self }
     }
 
-    /// Without a terminal, only the environment can give a password for sudo.
-    pub(crate) fn with_terminal(mut self, terminal: impl Terminal + 'static) -> Self {
-        match &mut self.driver {
-            HostDriver::Ssh(ssh) => ssh.set_terminal(Arc::new(terminal)),
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {}
-        }
-        self
-    }
-
-    /// The driver takes the same way to a host as the tunnels do.
-    pub(crate) fn with_access(mut self, access: &SshAccess) -> Self {
-        if let HostDriver::Ssh(ssh) = &mut self.driver {
-            ssh.set_sibling(access.like.clone());
-        }
-        self
-    }
-
-    /// Sets the etcdplan binary that is uploaded to a host whose data must be read.
-    pub(crate) fn with_host_program(mut self, program: Option<PathBuf>) -> Self {
-        match &mut self.driver {
-            HostDriver::Ssh(ssh) => ssh.set_host_program(program),
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {}
-        }
-        self
-    }
-
-    /// Returns a notice for each upload to a host since the last call.
-    pub(crate) fn drain_notices(&self) -> Vec<Text> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.drain_notices(),
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Vec::new(),
-        }
-    }
-
     /// The facts of the hosts of all live members and all entries. `None`: this driver does not probe hosts.
     pub(crate) async fn host_facts(
         &self,
         live: &Observation,
         given: &GivenSettings,
     ) -> Option<Hosts> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => Some(ssh.host_facts(live, given).await),
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => None,
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return None };
+        Some(ssh.host_facts(live, given).await)
     }
 
     /// Inspects the data directory of each member in the file.
@@ -223,10 +186,8 @@ impl Machines {
 
     /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process.
     pub(crate) async fn check_started(&self, start: &HostJob) -> Result<(), Finding> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.check_started(&self.revealed(start)).await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
+        ssh.check_started(&self.revealed(start)).await
     }
 
     /// The hosts of all live members and all entries as they are now. Empty if the driver cannot see them.
@@ -281,12 +242,8 @@ impl Machines {
         job: &HostJob,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.copy_ahead(&self.revealed(job), on_progress).await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
-                Err(ssh::cannot_copy(job))
-            }
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return Err(ssh::cannot_copy(job)) };
+        ssh.copy_ahead(&self.revealed(job), on_progress).await
     }
 
     /// Streams the data of a stopped member to its new host. Returns a line for the operator.
@@ -295,36 +252,26 @@ impl Machines {
         job: &HostJob,
         on_progress: &mut OnProgress<'_>,
     ) -> Result<Text, Finding> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => Box::pin(ssh.move_data(&self.revealed(job), on_progress)).await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
-                Err(ssh::cannot_copy(job))
-            }
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return Err(ssh::cannot_copy(job)) };
+        Box::pin(ssh.move_data(&self.revealed(job), on_progress)).await
     }
 
     /// Stores the last observation on the new host of the only voter, before that voter is stopped for a move.
     pub(crate) async fn record_outage(&self, last: &Recording) -> Result<(), Finding> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.record_outage(last).await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
+        ssh.record_outage(last).await
     }
 
     /// The cluster as it is while its only voter is down for a move. `None`: no such move is recorded.
     pub(crate) async fn recorded_outage(&self) -> Result<Option<Recording>, Finding> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.recorded_outage().await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(None),
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return Ok(None) };
+        ssh.recorded_outage().await
     }
 
     /// Removes the record of the outage, once the cluster answers again.
     pub(crate) async fn end_outage(&self) -> Result<(), Finding> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.end_outage().await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
+        ssh.end_outage().await
     }
 
     /// Makes sure that the plan's restore has what it needs, before any member is stopped. Reports each upload to `say`.
@@ -334,32 +281,25 @@ impl Machines {
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.prepare_restore(&job, say).await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
-                // A run that continues after the restore no longer needs anything for it.
-                let inspected = self.inspect(&job, &mut HostStates::default()).await;
-                if matches!(inspected, Ok(Inspected::Found(found)) if found.disk.cluster == plan.goal().id)
-                {
-                    return Ok(());
-                }
-                let backup =
-                    local::check_backup(&job, plan.topology.driver.capabilities().runs_locally)?;
-                match &self.driver {
-                    HostDriver::Process(process) => process.check_restore(&job, backup).await,
-                    HostDriver::Ssh(_) | HostDriver::Manual(_) | HostDriver::Exec(_) => Ok(()),
-                }
-            }
+        if let HostDriver::Ssh(ssh) = &self.driver {
+            return ssh.prepare_restore(&job, say).await;
         }
+        // A run that continues after the restore no longer needs anything for it.
+        let inspected = self.inspect(&job, &mut HostStates::default()).await;
+        if matches!(inspected, Ok(Inspected::Found(found)) if found.disk.cluster == plan.goal().id)
+        {
+            return Ok(());
+        }
+        let backup = local::check_backup(&job, plan.topology.driver.capabilities().runs_locally)?;
+        let HostDriver::Process(process) = &self.driver else { return Ok(()) };
+        process.check_restore(&job, backup).await
     }
 
     /// Deletes the backup that was uploaded for a run that then changed nothing.
     pub(crate) async fn delete_uploaded_backup(&self, plan: &Document) -> Result<(), Finding> {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.delete_uploaded_backup(&job).await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(()),
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
+        ssh.delete_uploaded_backup(&job).await
     }
 
     /// Inspects the data directory of a job's member, and adds to `states` what else the host shows.

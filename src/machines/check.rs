@@ -105,12 +105,8 @@ impl Machines {
             let takes_data =
                 jobs.iter().filter(|job| job.targets_dead_member() && job.stop_before().is_some());
             let owners = join_all(takes_data.map(|job| self.check_owner(job))).await;
-            findings.extend(
-                owners
-                    .into_iter()
-                    .filter_map(Result::err)
-                    .filter(|it| it.severity > Severity::Warning),
-            );
+            let problems = owners.into_iter().filter_map(Result::err);
+            findings.extend(problems.filter(|it| it.severity > Severity::Warning));
         }
         // The other drivers' scripts recognize a member's data by themselves.
         if let HostDriver::Exec(_) = self.driver {

@@ -38,40 +38,32 @@ impl Machines {
 
     /// Refuses a hook that cannot be run. Otherwise that could show only after a member has been taken out of service.
     pub(super) fn check_hooks(&self, plan: &Document) -> Vec<Finding> {
-        // The other hooks may also run for a member whose state has changed since the plan was made.
-        let may_run = |(hook, _): &(Hook, _)| {
-            !matches!(hook, Hook::Install | Hook::BeforeReboot)
-                || plan.steps_with(*hook).next().is_some()
-        };
-        let names = plan
-            .hooks()
-            .programs()
-            .filter(may_run)
-            .filter_map(|(hook, program)| Some((hook, program.first()?)));
-        let refusals = names.filter(|(_, name)| !self.is_runnable(name)).map(|(hook, name)| {
-            Finding::refusal(
-                code::HOOK_FAILED,
-                format!("the hook `{hook}` cannot run: `{name}` is no executable file"),
-            )
-            .detail(
-                "a path is relative to the topology file, and a bare name is looked up on `PATH`",
-            )
-        });
-        refusals.collect()
+        let mut refusals = Vec::new();
+        for (hook, program) in plan.hooks().programs() {
+            // The other hooks may also run for a member whose state has changed since the plan was made.
+            let may_run = !matches!(hook, Hook::Install | Hook::BeforeReboot)
+                || plan.steps_with(hook).next().is_some();
+            let Some(name) = program.first() else { continue };
+            if may_run && !self.is_runnable(name) {
+                let message =
+                    format!("the hook `{hook}` cannot run: `{name}` is no executable file");
+                refusals.push(Finding::refusal(code::HOOK_FAILED, message).detail(
+                    "a path is relative to the topology file, and a bare name is looked up on `PATH`",
+                ));
+            }
+        }
+        refusals
     }
 
     pub(super) fn is_runnable(&self, name: &str) -> bool {
-        let places = local::on_path(&local::program_path(&self.folder, name));
-        places.iter().any(|place| local::is_program(place))
+        local::is_on_path(&local::program_path(&self.folder, name))
     }
 
     /// Checks the etcd that the hook `install` has provided, while the member still serves.
     pub(crate) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.check_installed(&self.revealed(restart)).await,
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
-                self.check_not_forced(restart).await
-            }
+        if let HostDriver::Ssh(ssh) = &self.driver {
+            return ssh.check_installed(&self.revealed(restart)).await;
         }
+        self.check_not_forced(restart).await
     }
 }

@@ -8,6 +8,7 @@ use rustix::fs::{Access, access};
 use tokio::task::spawn_blocking;
 
 use crate::base::finding::Finding;
+use crate::base::text::Text;
 use crate::cluster::action::{HostTask, Origin};
 use crate::cluster::op::Op;
 use crate::evidence::remains::BackupFacts;
@@ -18,12 +19,12 @@ use crate::storage::{UnpackedBackup, contents};
 /// The timeout of a script that only reads. It is short, in case a disk hangs.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs a script, and passes each line of its stdout to `on_line`.
+/// Runs a script, and passes each line of its stdout to `say`.
 pub(super) async fn run(
     script: &Script,
-    on_line: &mut (dyn FnMut(String) + Send),
+    say: &mut (dyn FnMut(Text) + Send),
 ) -> Result<(), Finding> {
-    script.run(UNLIMITED, on_line).await
+    script.run(UNLIMITED, &mut |line| say(line.into())).await
 }
 
 /// Runs a script that only reads, and returns its stdout.
@@ -39,11 +40,10 @@ pub(super) fn program_path(folder: &Path, program: &str) -> PathBuf {
     if program.contains('/') { folder.join(program) } else { program.into() }
 }
 
-/// Where a shell would look for a program.
-pub(super) fn on_path(name: &Path) -> Vec<PathBuf> {
-    env::split_paths(&env::var_os("PATH").unwrap_or_default())
-        .map(|folder| folder.join(name))
-        .collect()
+/// Whether a shell would find this program.
+pub(super) fn is_on_path(name: &Path) -> bool {
+    let folders = env::var_os("PATH").unwrap_or_default();
+    env::split_paths(&folders).any(|folder| is_program(&folder.join(name)))
 }
 
 pub(super) fn is_program(path: &Path) -> bool {

@@ -15,10 +15,6 @@ pub(super) struct ManualDriver {
 }
 
 impl ManualDriver {
-    pub(super) fn new(topology: &Topology) -> Self {
-        Self { topology: topology.clone() }
-    }
-
     pub(super) fn script(&self, job: &Job) -> Script {
         Script::new(job, &Host::from_topology(job, &self.topology))
     }
@@ -31,6 +27,6 @@ impl ManualDriver {
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         let (job, _backup) = &local::unpack_backup(job).await?;
-        local::run(&self.script(job), &mut |line| say(line.into())).await
+        local::run(&self.script(job), say).await
     }
 }

@@ -23,7 +23,7 @@ use crate::evidence::hosts::Owner;
 use crate::evidence::remains::BackupFacts;
 use crate::machines::disks::{self, Inspected, WAL_SPACE};
 use crate::machines::force_new_cluster;
-use crate::machines::local::{self, is_program, on_path};
+use crate::machines::local::{self, is_on_path, is_program};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
 use crate::machines::subprocess::{self, OnLine};
 use crate::plan::job::Job;
@@ -69,7 +69,7 @@ impl ProcessDriver {
         if job.starts() {
             self.move_to_current_folder(job).await?;
         }
-        local::run(&self.script(job), &mut |line| say(line.into())).await
+        local::run(&self.script(job), say).await
     }
 
     pub(super) async fn put_aside_removed(
@@ -86,7 +86,7 @@ impl ProcessDriver {
             return Ok(());
         };
         let host = Host { aside_suffix: Some(owner.removed_suffix()), ..self.host(start) };
-        local::run(&Script::new(&job, &host), &mut |line| say(line.into())).await
+        local::run(&Script::new(&job, &host), say).await
     }
 
     pub(super) fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
@@ -109,8 +109,8 @@ impl ProcessDriver {
     pub(super) fn check_etcd(&self) -> Result<(), Finding> {
         check_system(env::consts::OS)?;
         let is_named = self.etcd.parent() == Some(Path::new(""));
-        let places = if is_named { on_path(&self.etcd) } else { vec![self.etcd.clone()] };
-        if places.iter().any(|place| is_program(place)) {
+        let exists = if is_named { is_on_path(&self.etcd) } else { is_program(&self.etcd) };
+        if exists {
             return Ok(());
         }
         Err(Finding::refusal("E0512", format!("there is no program `{}`", self.etcd.display()))
@@ -162,10 +162,8 @@ impl ProcessDriver {
 
     /// Searches where `recover/restore.sh` does. From 3.6 on, etcdctl cannot restore.
     fn check_restorer(&self, etcd: Option<Version>) -> Result<(), Finding> {
-        let has = |name: &str| {
-            is_program(&self.etcd.with_file_name(name))
-                || on_path(name.as_ref()).iter().any(|path| is_program(path))
-        };
+        let has =
+            |name: &str| is_program(&self.etcd.with_file_name(name)) || is_on_path(name.as_ref());
         if has("etcdutl") || (etcd < Some(Version::new(3, 6, 0)) && has("etcdctl")) {
             return Ok(());
         }

@@ -48,17 +48,15 @@ pub(super) fn variables(topology: &Topology, action: &str, job: &Job) -> BTreeMa
     all.insert("ETCDPLAN_ACTION".to_owned(), action.to_owned());
     all.insert("ETCDPLAN_CLUSTER".to_owned(), topology.cluster.name.clone());
     let vars = job.entry.as_ref().map_or(&topology.host.vars, |entry| &entry.host.vars);
-    all.extend(
-        vars.iter()
-            .map(|(name, value)| (format!("ETCDPLAN_VAR_{}", name.to_uppercase()), value.clone())),
-    );
+    for (name, value) in vars {
+        all.insert(format!("ETCDPLAN_VAR_{}", name.to_uppercase()), value.clone());
+    }
     all
 }
 
 /// The description of the job, and etcd's settings.
 pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
-    let place = job.place();
-    let previous = if let Op::MoveData { from, .. } = job.op() { from } else { place };
+    let (place, previous) = (job.place(), job.origin());
     let (live, entry) = (job.live.as_ref(), job.entry.as_ref());
     let peer_urls = entry.map(|entry| &entry.peer_urls).or(live.map(|live| &live.peer_urls));
     let client_urls = entry.map(|entry| &entry.client_urls).or(live.map(|live| &live.client_urls));

@@ -29,10 +29,8 @@ impl Machines {
 
     /// The current boot of a job's host. `None`: this driver cannot tell.
     pub(crate) async fn boot_id(&self, job: &Job) -> Result<Option<BootId>, Finding> {
-        match &self.driver {
-            HostDriver::Ssh(ssh) => ssh.boot_id(&job.place().host).await.map(Some),
-            HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => Ok(None),
-        }
+        let HostDriver::Ssh(ssh) = &self.driver else { return Ok(None) };
+        ssh.boot_id(&job.place().host).await.map(Some)
     }
 
     /// Requests the reboot of a job's host, over ssh or by the plan's program.

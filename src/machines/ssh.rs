@@ -28,10 +28,10 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostReport, Hosts, MemberChanges};
-use crate::machines::Terminal;
+use crate::machines::{HostDriver, Machines, Terminal};
 use crate::plan::host_settings::recorded::with_removals;
 use crate::plan::job::Job;
-use crate::topology::Topology;
+use crate::topology::{SshAccess, Topology};
 
 use client::SshClient;
 use host_program::Uploads;
@@ -56,6 +56,38 @@ pub(super) struct SshDriver {
     digests: DigestCache,
 }
 
+impl Machines {
+    /// Without a terminal, only the environment can give a password for sudo.
+    pub(crate) fn with_terminal(mut self, terminal: impl Terminal + 'static) -> Self {
+        if let HostDriver::Ssh(ssh) = &mut self.driver {
+            ssh.client.login.terminal = Some(Arc::new(terminal));
+        }
+        self
+    }
+
+    /// The driver takes the same way to a host as the tunnels do.
+    pub(crate) fn with_access(mut self, access: &SshAccess) -> Self {
+        if let HostDriver::Ssh(ssh) = &mut self.driver {
+            ssh.client.login.sibling.clone_from(&access.like);
+        }
+        self
+    }
+
+    /// Sets the etcdplan binary that is uploaded to a host whose data must be read.
+    pub(crate) fn with_host_program(mut self, program: Option<PathBuf>) -> Self {
+        if let HostDriver::Ssh(ssh) = &mut self.driver {
+            ssh.uploads.program = program;
+        }
+        self
+    }
+
+    /// Returns a notice for each upload to a host since the last call.
+    pub(crate) fn drain_notices(&self) -> Vec<Text> {
+        let HostDriver::Ssh(ssh) = &self.driver else { return Vec::new() };
+        ssh.uploads.drain_notices()
+    }
+}
+
 impl SshDriver {
     pub(super) fn new(topology: &Topology, folder: &Path) -> Self {
         let settings = topology.driver.ssh.clone().unwrap_or_default();
@@ -67,22 +99,6 @@ impl SshDriver {
             uploads: AssertUnwindSafe::default(),
             digests: DigestCache::default(),
         }
-    }
-
-    pub(super) fn set_terminal(&mut self, terminal: Arc<dyn Terminal>) {
-        self.client.login.terminal = Some(terminal);
-    }
-
-    pub(super) fn set_sibling(&mut self, alias: Option<String>) {
-        self.client.login.sibling = alias;
-    }
-
-    pub(super) fn set_host_program(&mut self, program: Option<PathBuf>) {
-        self.uploads.program = program;
-    }
-
-    pub(super) fn drain_notices(&self) -> Vec<Text> {
-        self.uploads.drain_notices()
     }
 
     /// Probes the hosts of all live members and all entries.
