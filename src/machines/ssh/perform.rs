@@ -108,21 +108,17 @@ impl SshDriver {
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         let mut probed = self.probe(job).await?;
-        let tools = self.provide_restore_tools(job, &probed, say).await?;
-        let mut host = tools.add_to(Host::probed(job, &probed.facts));
+        let mut host = self.provide_restore_tools(job, &probed, say).await?;
         let gets_settings = job.starts() && !self.restarts_on_old_host(job);
         if gets_settings {
             let changes = self.check_start(job, &mut probed).await?;
             // The check has learnt more about a container.
             host = Host::probed(job, &probed.facts);
             host.files = probed.files_with(&changes).map_err(|why| {
+                let (member, host) = (&job.member, &job.place().host);
                 Finding::error(
                     "E0516",
-                    format!(
-                        "cannot write the settings of {} on `{}`",
-                        job.member,
-                        job.place().host
-                    ),
+                    format!("cannot write the settings of {member} on `{host}`"),
                 )
                 .detail(format!("`{}`: {}", why.file, why.why))
             })?;
@@ -154,11 +150,11 @@ impl SshDriver {
         job: &Job,
         probed: &mut Probed<'_>,
     ) -> Result<Vec<SettingChange>, Finding> {
-        let approved =
-            self.approved.as_ref().filter(|_| self.topology.host.settings == SettingsPolicy::Write);
-        let approved = approved.map(|all| all.iter().find(|own| own.member == job.member));
-        let approved =
-            approved.map(|own| own.map(|own| own.changes.as_slice()).unwrap_or_default());
+        let may_write = self.topology.host.settings == SettingsPolicy::Write;
+        let approved = self.approved.as_ref().filter(|_| may_write).map(|all| {
+            let own = all.iter().find(|own| own.member == job.member);
+            own.map(|own| own.changes.as_slice()).unwrap_or_default()
+        });
         let wanted = approved
             .map_or_else(|| StartSettings::new(job, &probed.facts, None), StartSettings::planned);
         probed.add_readiness(&wanted).await?;
@@ -183,10 +179,9 @@ impl SshDriver {
         if let Some(obstacle) = obstacles(&start).into_iter().find(Obstacle::is_certain) {
             return Err(Finding { severity: Severity::Error, ..obstacle.finding });
         }
-        if let Some(stored) = facts
-            .stored
-            .as_ref()
-            .filter(|_| job.begins_a_cluster() && facts.data.state != DataState::Whole)
+        if let Some(stored) = &facts.stored
+            && job.begins_a_cluster()
+            && facts.data.state != DataState::Whole
         {
             let planned = changes.extract_if(.., |change| change.key == CLUSTER_STATE).last();
             let place = planned.map_or_else(
@@ -200,7 +195,7 @@ impl SshDriver {
                 place,
             });
         }
-        changes.retain(|_| self.topology.host.settings == SettingsPolicy::Write);
+        changes.retain(|_| may_write);
         Ok(changes)
     }
 

@@ -20,21 +20,13 @@ use crate::machines::ssh::upload::{Upload, private_folder};
 use crate::plan::job::Job;
 use crate::storage::{UnpackedBackup, contents};
 
-/// The paths on the host. `None`: this restore does not need that file.
-#[derive(Clone, Debug, Default)]
-pub(super) struct RestoreTools {
-    etcdplan: Option<String>,
-    etcd: Option<String>,
-    etcdutl: Option<String>,
-    backup: Option<String>,
-}
-
-impl RestoreTools {
-    /// Gives the paths to the script of the restore.
-    pub(super) fn add_to(self, host: Host) -> Host {
-        let Self { etcdplan, etcd, etcdutl, backup } = self;
-        Host { etcd: etcd.or(host.etcd), etcdplan, etcdutl, backup, ..host }
-    }
+/// The backup of a restore.
+struct BackupUpload<'a> {
+    /// Its path on this machine.
+    path: &'a str,
+    sha256: &'a str,
+    /// Its path on the host: in the data directory, whose disk is sized for the database.
+    to: String,
 }
 
 impl SshDriver {
@@ -45,7 +37,9 @@ impl SshDriver {
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         let probed = &self.probe(job).await?;
-        delete_damaged_backup(job, probed).await?;
+        if let Some(backup) = BackupUpload::of_job(job, probed) {
+            backup.delete_if_damaged(probed).await?;
+        }
         self.provide_restore_tools(job, probed, say).await.map(drop)
     }
 
@@ -54,57 +48,52 @@ impl SshDriver {
         job: &Job,
     ) -> Result<(), Finding> {
         let probed = self.probe(job).await?;
-        let Some(path) = backup_path_on_host(job, &probed) else { return Ok(()) };
-        probed.run(&["rm", "-f", &path]).await.map(drop)
+        let Some(backup) = BackupUpload::of_job(job, &probed) else { return Ok(()) };
+        probed.run(&["rm", "-f", &backup.to]).await.map(drop)
     }
 
-    /// Finds or uploads what a restore needs. Any other job needs nothing.
+    /// Finds or uploads what a restore needs, and returns the host with those paths. Any other job needs nothing.
     pub(super) async fn provide_restore_tools(
         &self,
         job: &Job,
         probed: &Probed<'_>,
         say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<RestoreTools, Finding> {
+    ) -> Result<Host, Finding> {
+        let mut host = Host::probed(job, &probed.facts);
         let (restored, from) = match job.op() {
             Op::Restore { cluster, new_member, from, .. } => {
                 (Some(Owner { member: new_member, cluster }), from)
             }
             Op::ForceNewCluster { .. } => (None, &Origin::Log),
-            _ => return Ok(RestoreTools::default()),
+            _ => return Ok(host),
         };
         let (data, in_place) = (&probed.facts.data, restored.is_none());
-        let mut paths =
-            RestoreTools { backup: backup_path_on_host(job, probed), ..RestoreTools::default() };
+        let backup = BackupUpload::of_job(job, probed);
+        host.backup = backup.as_ref().map(|backup| backup.to.clone());
         if !in_place && data.state == DataState::Whole && data.owner == restored {
-            return Ok(paths);
+            return Ok(host);
         }
         let tools = self.tools(job, probed).await?;
         let etcd = tools.iter().find(|tool| tool.name == "etcd" && tool.version.is_some());
         if !in_place {
             let found =
                 restorer(&tools, etcd).ok_or_else(|| missing_tool(probed, "etcdutl", &tools))?;
-            paths.etcdutl = Some(found.path.clone());
+            host.etcdutl = Some(found.path.clone());
         }
         if *from == Origin::Log {
-            paths.etcd =
+            host.etcd =
                 Some(etcd.ok_or_else(|| missing_tool(probed, "etcd", &tools))?.path.clone());
-            paths.etcdplan = Some(self.uploads.program(&self.client, probed).await?);
+            host.etcdplan = Some(self.uploads.program(&self.client, probed).await?);
         }
         self.uploads.drain_notices().into_iter().for_each(&mut *say);
-        match (from, &paths.backup) {
-            (Origin::Backup { path, sha256 }, Some(to)) => {
-                let backup =
-                    BackupUpload { path, sha256, to, etcd: etcd.and_then(|etcd| etcd.version) };
-                upload_backup(&self.client, probed, backup, say).await?;
-            }
-            _ if in_place => {}
-            _ => {
-                // The replay makes one copy of the database, and the restore makes another.
-                let room = probed.room("").await?;
-                check_free_space(probed, room.free, 2 * room.database + WAL_SPACE, say)?;
-            }
+        if let Some(backup) = backup {
+            backup.send(&self.client, probed, etcd.and_then(|etcd| etcd.version), say).await?;
+        } else if !in_place {
+            // The replay makes one copy of the database, and the restore makes another.
+            let room = probed.room("").await?;
+            check_free_space(probed, room.free, 2 * room.database + WAL_SPACE, say)?;
         }
-        Ok(paths)
+        Ok(host)
     }
 
     /// Lists etcd's programs on the host. Those beside the unit's etcd, or from its image, come first.
@@ -136,26 +125,54 @@ impl SshDriver {
     }
 }
 
-/// The backup is uploaded into the data directory, whose disk is sized for the database.
-fn backup_path_on_host(job: &Job, probed: &Probed<'_>) -> Option<String> {
-    let Op::Restore { from: Origin::Backup { sha256, .. }, .. } = job.op() else {
-        return None;
-    };
-    Some(format!("{}/backup-{}.db", probed.facts.data.path, sha256.get(..16).unwrap_or(sha256)))
-}
-
-/// Checks a backup that an earlier run has uploaded. From then on its name vouches for it, so that no member is down
-/// while it is hashed.
-async fn delete_damaged_backup(job: &Job, probed: &Probed<'_>) -> Result<(), Finding> {
-    let (Op::Restore { from: Origin::Backup { sha256, .. }, .. }, Some(path)) =
-        (job.op(), backup_path_on_host(job, probed))
-    else {
-        return Ok(());
-    };
-    if !probed.room(&path).await?.has_backup || probed.has_digest(&path, sha256).await? {
-        return Ok(());
+impl<'a> BackupUpload<'a> {
+    fn of_job(job: &'a Job, probed: &Probed<'_>) -> Option<Self> {
+        let Op::Restore { from: Origin::Backup { path, sha256 }, .. } = job.op() else {
+            return None;
+        };
+        let to =
+            format!("{}/backup-{}.db", probed.facts.data.path, sha256.get(..16).unwrap_or(sha256));
+        Some(Self { path, sha256, to })
     }
-    probed.run(&["rm", "-f", &path]).await.map(drop)
+
+    /// Checks a backup that an earlier run has uploaded. From then on its name vouches for it, so that no member is down
+    /// while it is hashed.
+    async fn delete_if_damaged(&self, probed: &Probed<'_>) -> Result<(), Finding> {
+        let Self { sha256, to, .. } = self;
+        if !probed.room(to).await?.has_backup || probed.has_digest(to, sha256).await? {
+            return Ok(());
+        }
+        probed.run(&["rm", "-f", to]).await.map(drop)
+    }
+
+    /// `etcd` is the version that is to start on it.
+    async fn send(
+        &self,
+        ssh: &SshClient,
+        probed: &Probed<'_>,
+        etcd: Option<Version>,
+        say: &mut (dyn FnMut(Text) + Send),
+    ) -> Result<(), Finding> {
+        let Self { path, sha256, ref to } = *self;
+        let room = probed.room(to).await?;
+        if room.has_backup {
+            return Ok(());
+        }
+        let help = "copy the backup that this plan was made from to that path";
+        let unpacked =
+            UnpackedBackup::open(Path::new(path)).map_err(|finding| finding.help(help))?;
+        let upload = Upload::open(unpacked.path()).map_err(|error| {
+            Finding::error("E0130", format!("cannot read `{path}`: {error}")).help(help)
+        })?;
+        if upload.sha256 != sha256 {
+            let message = format!("`{path}` is not the backup of this plan: its digest differs");
+            return Err(Finding::refusal("E0489", message).help(help));
+        }
+        contents(unpacked.path())?.facts.check_etcd(etcd)?;
+        check_free_space(probed, room.free, 2 * upload.size + WAL_SPACE / 2, say)?;
+        say(format!("sending the backup to `{}`: {}", probed.host(), Size(upload.size)).into());
+        upload.send(ssh, probed.host(), to, "600").await
+    }
 }
 
 /// Chooses the program that restores a snapshot for this etcd: etcdctl up to 3.5, and etcdutl from 3.5 on. The
@@ -196,41 +213,6 @@ fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
         .detail(format!("searched {places}, on `PATH` and in `/usr/local/bin`"))
         .details(found)
         .help(format!("install it in `{folder}` on that host, in the same version as etcd"))
-}
-
-struct BackupUpload<'a> {
-    /// Its path on this machine.
-    path: &'a str,
-    sha256: &'a str,
-    /// Its path on the host.
-    to: &'a str,
-    /// The etcd that is to start on it.
-    etcd: Option<Version>,
-}
-
-async fn upload_backup(
-    ssh: &SshClient,
-    probed: &Probed<'_>,
-    BackupUpload { path, sha256, to, etcd }: BackupUpload<'_>,
-    say: &mut (dyn FnMut(Text) + Send),
-) -> Result<(), Finding> {
-    let room = probed.room(to).await?;
-    if room.has_backup {
-        return Ok(());
-    }
-    let help = "copy the backup that this plan was made from to that path";
-    let unpacked = UnpackedBackup::open(Path::new(path)).map_err(|finding| finding.help(help))?;
-    let upload = Upload::open(unpacked.path()).map_err(|error| {
-        Finding::error("E0130", format!("cannot read `{path}`: {error}")).help(help)
-    })?;
-    if upload.sha256 != sha256 {
-        let message = format!("`{path}` is not the backup of this plan: its digest differs");
-        return Err(Finding::refusal("E0489", message).help(help));
-    }
-    contents(unpacked.path())?.facts.check_etcd(etcd)?;
-    check_free_space(probed, room.free, 2 * upload.size + WAL_SPACE / 2, say)?;
-    say(format!("sending the backup to `{}`: {}", probed.host(), Size(upload.size)).into());
-    upload.send(ssh, probed.host(), to, "600").await
 }
 
 fn check_free_space(
