@@ -113,41 +113,31 @@ impl Recipe {
     }
 
     pub(super) fn over_ssh(job: &Job, host: &Host) -> Self {
-        use Part::{
-            CheckData, KillProcesses, OtherStartersOverSsh, RetryAndReport, Supervisor, Systemd,
-            WriteSettingsOverSsh,
-        };
         let (mut recipe, role) = Self::for_job(job, file!("start/main_over_ssh"));
-        recipe.parts.push(Part::ExtendPath);
-        let is_pod = matches!(host.runner, Some(Runner::Pod(_)));
-        recipe.parts.extend::<&[Part]>(match role {
-            SupervisorUse::Starts if is_pod => &[
-                CheckData,
-                WriteSettingsOverSsh,
-                RetryAndReport,
-                Part::StopPod,
-                Part::StartPod,
-                Part::NewProcess,
-            ],
+        let parts = &mut recipe.parts;
+        parts.push(Part::ExtendPath);
+        match role {
             SupervisorUse::Starts => {
-                &[CheckData, WriteSettingsOverSsh, RetryAndReport, Systemd, Part::StartUnit]
-            }
-            SupervisorUse::Stops | SupervisorUse::KeepsDown if is_pod => {
-                &[KillProcesses, Supervisor, OtherStartersOverSsh, Part::StopPod]
+                parts.extend([Part::CheckData, Part::WriteSettingsOverSsh, Part::RetryAndReport]);
+                parts.extend::<&[Part]>(match host.runner {
+                    Some(Runner::Pod(_)) => &[Part::StopPod, Part::StartPod, Part::NewProcess],
+                    _ => &[Part::Systemd, Part::StartUnit],
+                });
+                if let Some(Runner::Container(..)) = host.runner {
+                    parts.extend([Part::Engine, Part::StartContainer, Part::NewProcess]);
+                }
             }
             SupervisorUse::Stops | SupervisorUse::KeepsDown => {
-                &[KillProcesses, Supervisor, OtherStartersOverSsh, Systemd, Part::StopUnit]
-            }
-            SupervisorUse::OnlyData => &[],
-        });
-        if let Some(Runner::Container(..)) = host.runner {
-            recipe.parts.extend::<&[Part]>(match role {
-                SupervisorUse::Starts => &[Part::Engine, Part::StartContainer, Part::NewProcess],
-                SupervisorUse::Stops | SupervisorUse::KeepsDown => {
-                    &[Part::Engine, Part::StopContainer]
+                parts.extend([Part::KillProcesses, Part::Supervisor, Part::OtherStartersOverSsh]);
+                parts.extend::<&[Part]>(match host.runner {
+                    Some(Runner::Pod(_)) => &[Part::StopPod],
+                    _ => &[Part::Systemd, Part::StopUnit],
+                });
+                if let Some(Runner::Container(..)) = host.runner {
+                    parts.extend([Part::Engine, Part::StopContainer]);
                 }
-                SupervisorUse::OnlyData => &[],
-            });
+            }
+            SupervisorUse::OnlyData => {}
         }
         recipe
     }
@@ -198,24 +188,17 @@ impl Recipe {
     }
 
     pub(super) fn check_not_forced() -> Self {
-        use Part::{
-            CheckEtcdVersion, CheckForceNewCluster, MemberData, PodManifests, ReportProblems,
-            Systemd, UnitSettings,
-        };
         let parts = vec![
-            MemberData,
-            Systemd,
-            UnitSettings,
-            PodManifests,
-            CheckEtcdVersion,
-            CheckForceNewCluster,
-            ReportProblems,
+            Part::MemberData,
+            Part::Systemd,
+            Part::UnitSettings,
+            Part::PodManifests,
+            Part::CheckEtcdVersion,
+            Part::CheckForceNewCluster,
+            Part::ReportProblems,
         ];
-        Self {
-            verb: "inspect",
-            main: "report_problems is_not_forced program_fits\necho end",
-            parts,
-        }
+        let main = "report_problems is_not_forced program_fits\necho end";
+        Self { verb: "inspect", main, parts }
     }
 
     fn for_job(job: &Job, start: &'static str) -> (Self, SupervisorUse) {
@@ -229,16 +212,13 @@ impl Recipe {
             Op::MoveData { .. } => {
                 ("move the data of", file!("move_data/main_by_hand"), SupervisorUse::OnlyData)
             }
-            Op::PutAside { .. } if job.quarantine_suffix().is_some() => (
-                "rename the data directory of",
-                file!("remove_data/put_aside_differing"),
-                SupervisorUse::KeepsDown,
-            ),
-            Op::PutAside { .. } => (
-                "rename the data directory of",
-                file!("remove_data/put_aside_for_recovery"),
-                SupervisorUse::KeepsDown,
-            ),
+            Op::PutAside { .. } => {
+                let main = match job.quarantine_suffix() {
+                    Some(_) => file!("remove_data/put_aside_differing"),
+                    None => file!("remove_data/put_aside_for_recovery"),
+                };
+                ("rename the data directory of", main, SupervisorUse::KeepsDown)
+            }
             Op::ForceNewCluster { .. } => {
                 ("drop the peers of", file!("recover/force_new_cluster"), SupervisorUse::OnlyData)
             }
@@ -263,23 +243,23 @@ impl Recipe {
     }
 
     fn with_parts_by_hand(mut self, role: SupervisorUse, host: &Host) -> Self {
-        use Part::{
-            CheckData, CheckForceNewCluster, KillProcesses, OtherStartersByHand, StopUnit,
-            Supervisor, WriteSettingsByHand,
-        };
         self.parts.extend::<&[Part]>(match role {
             SupervisorUse::Starts => &[
-                CheckData,
-                KillProcesses,
+                Part::CheckData,
+                Part::KillProcesses,
                 Part::RetryAndReport,
                 Part::StartUnit,
                 Part::StartProcess,
-                WriteSettingsByHand,
+                Part::WriteSettingsByHand,
                 Part::CheckEtcdVersion,
-                CheckForceNewCluster,
+                Part::CheckForceNewCluster,
             ],
-            SupervisorUse::Stops => &[KillProcesses, Supervisor, StopUnit, OtherStartersByHand],
-            SupervisorUse::KeepsDown => &[Supervisor, StopUnit, OtherStartersByHand],
+            SupervisorUse::Stops => {
+                &[Part::KillProcesses, Part::Supervisor, Part::StopUnit, Part::OtherStartersByHand]
+            }
+            SupervisorUse::KeepsDown => {
+                &[Part::Supervisor, Part::StopUnit, Part::OtherStartersByHand]
+            }
             SupervisorUse::OnlyData => &[],
         });
         let finds =

@@ -129,36 +129,31 @@ fn move_variables(job: &Job, host: &Host) -> Variables {
 }
 
 fn recovery_variables(job: &Job, host: &Host) -> Variables {
-    if let Op::PutAside { cluster, .. } = job.op() {
-        return vec![
-            ("CLUSTER", cluster.to_string()),
-            (
-                "SUFFIX",
-                host.aside_suffix.clone().or_else(|| job.quarantine_suffix()).unwrap_or_default(),
-            ),
-        ];
+    match job.op() {
+        Op::PutAside { cluster, .. } => {
+            let suffix = host.aside_suffix.clone().or_else(|| job.quarantine_suffix());
+            vec![("CLUSTER", cluster.to_string()), ("SUFFIX", suffix.unwrap_or_default())]
+        }
+        Op::ForceNewCluster { dropped, .. } => vec![("TOKEN", force_new_cluster_token(dropped))],
+        Op::Restore { token, peer_urls, from, raise_revisions, .. } => {
+            let (backup, sha256) = match from {
+                action::Origin::Backup { path, sha256 } => (path.clone(), sha256.clone()),
+                action::Origin::Log => (String::new(), String::new()),
+            };
+            vec![
+                ("BACKUP", backup),
+                ("SHA256", sha256),
+                ("BROUGHT", host.backup.clone().unwrap_or_default()),
+                ("ETCDUTL", host.etcdutl.clone().unwrap_or_default()),
+                ("OWNER", host.owner.clone().unwrap_or_default()),
+                ("NAME", job.name().to_string()),
+                ("PEER_URLS", peer_urls.to_string()),
+                ("TOKEN", token.to_owned()),
+                ("RAISE", raise_revisions.to_string()),
+            ]
+        }
+        _ => Vec::new(),
     }
-    if let Op::ForceNewCluster { dropped, .. } = job.op() {
-        return vec![("TOKEN", force_new_cluster_token(dropped))];
-    }
-    let Op::Restore { token, peer_urls, from, raise_revisions, .. } = job.op() else {
-        return Vec::new();
-    };
-    let (backup, sha256) = match from {
-        action::Origin::Backup { path, sha256 } => (path.clone(), sha256.clone()),
-        action::Origin::Log => (String::new(), String::new()),
-    };
-    vec![
-        ("BACKUP", backup),
-        ("SHA256", sha256),
-        ("BROUGHT", host.backup.clone().unwrap_or_default()),
-        ("ETCDUTL", host.etcdutl.clone().unwrap_or_default()),
-        ("OWNER", host.owner.clone().unwrap_or_default()),
-        ("NAME", job.name().to_string()),
-        ("PEER_URLS", peer_urls.to_string()),
-        ("TOKEN", token.to_owned()),
-        ("RAISE", raise_revisions.to_string()),
-    ]
 }
 
 fn yes_or_no(is_so: bool) -> String {
