@@ -84,19 +84,15 @@ pub(crate) fn has_other_scheme(present: &Url, wanted: &Urls) -> bool {
 fn pending(stored: &Values, running: &Values, wanted: &Values) -> Vec<String> {
     let only_running = running.keys().filter(|key| !stored.contains_key(*key));
     let keys = stored.keys().chain(only_running);
-    let lines = keys.filter(|key| key.flag().is_some() && !wanted.contains_key(*key));
-    let lines = lines.filter_map(|key| {
+    let mut lines = Vec::new();
+    for key in keys.filter(|key| key.flag().is_some() && !wanted.contains_key(*key)) {
         let [next, now] = [stored, running].map(|values| values.get(key).map(String::as_str));
-        let line = || {
-            format!(
-                "{key}: it runs with {}, and its next start will use {}",
-                shown(now),
-                shown(next)
-            )
-        };
-        (!key.is_same(now, next)).then(line)
-    });
-    lines.collect()
+        if !key.is_same(now, next) {
+            let (now, next) = (shown(now), shown(next));
+            lines.push(format!("{key}: it runs with {now}, and its next start will use {next}"));
+        }
+    }
+    lines
 }
 
 fn shown(value: Option<&str>) -> String {

@@ -235,14 +235,11 @@ impl HostFacts {
             let device = file_systems.get(path).map(|disk| disk.device);
             // Earlier recordings have no file systems.
             let mut has_data = *path == self.data.path;
-            for (own, disk) in self
-                .readiness
-                .file_systems
-                .iter_mut()
-                .filter(|(_, disk)| Some(disk.device) == device)
-            {
-                disk.free_kib = disk.free_kib.map(|free| free + freed);
-                has_data |= *own == self.data.path;
+            for (own, disk) in &mut self.readiness.file_systems {
+                if Some(disk.device) == device {
+                    disk.free_kib = disk.free_kib.map(|free| free + freed);
+                    has_data |= *own == self.data.path;
+                }
             }
             if has_data {
                 self.readiness.free_kib = self.readiness.free_kib.map(|free| free + freed);

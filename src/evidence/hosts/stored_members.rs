@@ -33,7 +33,7 @@ impl StoredMembers {
             self.in_database.iter().find(|own| Some(own.id) == self.owner.map(|it| it.member));
         let by_name = self.in_settings().into_iter().find(|own| own.name == name);
         let own = by_name.or(in_database.cloned())?;
-        let advertised = self.urls("ETCD_ADVERTISE_CLIENT_URLS");
+        let advertised = advertised_client_urls(&self.settings);
         Some(LiveMember {
             id: self.owner.map_or(own.id, |owner| owner.member),
             name: name.or(own.name),
@@ -58,11 +58,13 @@ impl StoredMembers {
         }
         members
     }
+}
 
-    fn urls(&self, setting: &str) -> Urls {
-        let all = self.settings.get(setting).into_iter().flat_map(|urls| urls.split(','));
-        all.filter_map(|url| Url::parse(url.trim()).ok()).collect()
-    }
+/// The valid client URLs in a member's settings.
+pub(crate) fn advertised_client_urls(settings: &Values) -> Urls {
+    let all =
+        settings.get(&Key::ADVERTISE_CLIENT_URLS).into_iter().flat_map(|urls| urls.split(','));
+    all.filter_map(|url| Url::parse(url.trim()).ok()).collect()
 }
 
 impl StoredCluster {

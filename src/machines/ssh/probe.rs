@@ -246,7 +246,7 @@ impl FirstRound<'_> {
         inventory.read_directories([found.directories.clone()]).await?;
         let mut facts = inventory.facts(target, &found);
         let own = found.installation.as_ref().filter(|_| is_first_pod);
-        let defaults = own.and_then(|own| Some(own.stored()?.ok()?.values())).unwrap_or_default();
+        let defaults = own.and_then(|own| Some(own.settings()?.values())).unwrap_or_default();
         facts.defaults.clone_from(&defaults);
         let job = target.job(&facts, self.live);
         let wanted = StartSettings::new(&job, &facts, model.as_ref());
@@ -259,15 +259,8 @@ impl FirstRound<'_> {
             inventory.read_directories([found.directories.clone()]).await?;
             facts = HostFacts { defaults, ..inventory.facts(target, &found) };
         }
-        inventory
-            .add_readiness(
-                target,
-                &mut facts,
-                found.installation.as_ref(),
-                &wanted,
-                &self.peers_of(target),
-            )
-            .await?;
+        let (own, peers) = (found.installation.as_ref(), self.peers_of(target));
+        inventory.add_readiness(target, &mut facts, own, &wanted, &peers).await?;
         Ok(facts)
     }
 
@@ -312,12 +305,8 @@ impl FirstRound<'_> {
         });
         let clients = serving.filter_map(|member| member.client_urls.first());
         let clients = clients.filter(|url| !url.is_localhost() && !url.is_socket());
-        let own = target
-            .entry
-            .iter()
-            .map(|entry| &entry.peer_urls)
-            .chain(target.member.iter().map(|member| &member.peer_urls));
-        let own: Vec<_> = own.flatten().collect();
+        let mut own: Vec<_> = target.entry.iter().flat_map(|entry| &entry.peer_urls).collect();
+        own.extend(target.member.iter().flat_map(|member| &member.peer_urls));
         urls.flatten().filter(|url| !own.contains(url)).chain(clients).map(Url::authority).collect()
     }
 }

@@ -96,11 +96,9 @@ impl SshTunnels {
                 Err(NotForwarded::Refused)
                     if url.has_host_name() && self.addresses(&master, url).await.is_empty() =>
                 {
-                    return self
-                        .detour(&host, url, limit)
-                        .await
-                        .map(|(_, stream)| stream)
-                        .ok_or(TunnelError::Refused);
+                    let (_, stream) =
+                        self.detour(&host, url, limit).await.ok_or(TunnelError::Refused)?;
+                    return Ok(stream);
                 }
                 Err(NotForwarded::Refused) => return Err(TunnelError::Refused),
                 Err(NotForwarded::Lost) => lost_connection(&host),

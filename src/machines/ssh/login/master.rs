@@ -93,7 +93,7 @@ impl Login {
         }
         let (mut ssh, own) = OwnMaster::spawn(&to)
             .map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?;
-        let (socket, asks) = (own.socket(), end_if_it_asks(&ssh));
+        let (socket, asks) = (own.folder.path().join(SOCKET), end_if_it_asks(&ssh));
         let logged_in = async {
             loop {
                 match Control::connect(&socket).await {
@@ -202,10 +202,6 @@ impl OwnMaster {
         let mut ssh = without_password(&mut ssh).process_group(0).spawn()?;
         let input = ssh.stdin.take();
         Ok((ssh, Self { folder, _input: input }))
-    }
-
-    fn socket(&self) -> PathBuf {
-        self.folder.path().join(SOCKET)
     }
 
     fn log(&self) -> Vec<u8> {

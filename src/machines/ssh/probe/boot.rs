@@ -18,7 +18,7 @@ pub(in crate::machines::ssh) async fn boot_id(
     host: &str,
 ) -> Result<BootId, Finding> {
     let session = Session { ssh, host: host.to_owned() };
-    let answer = session.ask(&["current_boot".to_owned()]).await?.pop().unwrap_or_default();
+    let answer = session.ask_one("current_boot".to_owned()).await?;
     if answer.get("ending").is_some() {
         return Err(Finding::not_yet(code::NOT_BACK, format!("`{host}` is shutting down")));
     }

@@ -4,9 +4,11 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::base::url::{Url, Urls};
-use crate::config::{self, Key, Values};
-use crate::evidence::hosts::{CertificateFile, StoredMembers, Supervisor, TlsFiles};
+use crate::base::url::Urls;
+use crate::config::{Key, Values};
+use crate::evidence::hosts::{
+    CertificateFile, StoredMembers, Supervisor, TlsFiles, advertised_client_urls,
+};
 use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::probe::find_member::USUAL_DATA_DIR;
 use crate::machines::ssh::probe::inventory::Inventory;
@@ -38,7 +40,7 @@ impl<'a> CredentialProbe<'a> {
     pub(in crate::machines::ssh) async fn running(&self) -> Result<Vec<EtcdOnHost>, Finding> {
         let databases = self.0.recall_one("databases").await?;
         let all = parse::processes(&databases, None).into_iter().map(|process| EtcdOnHost {
-            settings: config::of_process(&process.arguments, &process.environment, |_| false),
+            settings: process.settings(),
             paths: Paths::OfProcess(process.pid),
         });
         Ok(all.filter(|etcd| !etcd.client_urls().is_empty()).collect())
@@ -49,12 +51,11 @@ impl<'a> CredentialProbe<'a> {
         &self,
         only_in_use: bool,
     ) -> Result<Vec<EtcdOnHost>, Finding> {
-        let session = Session { ssh: self.0.ssh, host: self.0.host.clone() };
-        let inventory = Box::pin(Inventory::take(session, BTreeSet::new())).await?;
+        let inventory = Box::pin(Inventory::take(self.0.clone(), BTreeSet::new())).await?;
         let all = inventory.installations.iter().filter(|own| own.is_in_use() || !only_in_use);
         let all = all.filter_map(|own| {
             let paths = Paths::OfSupervisor(own.supervisor().into());
-            Some(EtcdOnHost { settings: own.stored()?.ok()?.values(), paths })
+            Some(EtcdOnHost { settings: own.settings()?.values(), paths })
         });
         Ok(all.collect())
     }
@@ -69,13 +70,8 @@ impl<'a> CredentialProbe<'a> {
         let wal = on_host(Key::WAL_DIR).unwrap_or_default();
         let mut answer = self.0.ask_one(question("directory", [&path, &wal])).await?;
         if answer.get("file").is_none() && etcd.settings.is_empty() {
-            answer = self
-                .0
-                .ask_one(question("other_data", [&path]))
-                .await?
-                .records("path")
-                .pop()
-                .unwrap_or_default();
+            let others = self.0.ask_one(question("other_data", [&path])).await?;
+            answer = others.records("path").pop().unwrap_or_default();
             path = answer.get("path").unwrap_or(&path).to_owned();
         }
         Ok(StoredMembers {
@@ -92,8 +88,8 @@ impl<'a> CredentialProbe<'a> {
         etcd: &EtcdOnHost,
     ) -> Result<TlsFiles, Finding> {
         let mut files = TlsFiles::named_in(&etcd.settings, |path| etcd.on_host(path));
-        let asked = [question("certificates_beside", files.named())];
-        for record in self.0.ask(&asked).await?.pop().unwrap_or_default().records("path") {
+        let answer = self.0.ask_one(question("certificates_beside", files.named())).await?;
+        for record in answer.records("path") {
             let (path, key) = (record.get("path").unwrap_or_default(), record.get("key"));
             let text = record.all("pem").flat_map(|line| [line, "\n"]).collect();
             files.found.extend(CertificateFile::new(path, key, text));
@@ -105,8 +101,7 @@ impl<'a> CredentialProbe<'a> {
         &self,
         path: &str,
     ) -> Result<Vec<u8>, Finding> {
-        let answer =
-            self.0.ask(&[question("private_key", [path])]).await?.pop().unwrap_or_default();
+        let answer = self.0.ask_one(question("private_key", [path])).await?;
         if answer.get("logged").is_some() {
             let message = format!(
                 "no key is read from `{}`, because sudo would write it to its I/O log",
@@ -129,12 +124,7 @@ impl EtcdOnHost {
     }
 
     pub(in crate::machines::ssh) fn client_urls(&self) -> Urls {
-        let all = self
-            .settings
-            .get(&Key::ADVERTISE_CLIENT_URLS)
-            .into_iter()
-            .flat_map(|urls| urls.split(','));
-        all.filter_map(|url| Url::parse(url.trim()).ok()).collect()
+        advertised_client_urls(&self.settings)
     }
 
     /// A path from [`CredentialProbe::certificates`], as people know it.

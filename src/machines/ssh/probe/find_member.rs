@@ -3,7 +3,7 @@
 use std::mem::discriminant;
 
 use crate::base::finding::Finding;
-use crate::config::{self, Key, Stored};
+use crate::config::{Key, Stored};
 use crate::evidence::hosts::{DataState, Supervisor};
 use crate::machines::ssh::probe::Target;
 use crate::machines::ssh::probe::installation::Installation;
@@ -52,8 +52,7 @@ impl Inventory<'_> {
 
     /// Where a process has its data, by the paths of the host.
     fn directories_of(&self, process: &RawProcess) -> Option<Directories> {
-        let wal = config::of_process(&process.arguments, &process.environment, |_| false)
-            .remove(&Key::WAL_DIR);
+        let wal = process.settings().remove(&Key::WAL_DIR);
         let on_host = |path: &str| self.engines.host_path(process, path);
         Some(Directories {
             data: on_host(&process.data_dir)?,
@@ -171,23 +170,15 @@ impl Inventory<'_> {
     /// Whether a container has the client URLs of the target's member. If the host cannot see its data, only they show
     /// whose it is.
     pub(super) fn advertises(&self, installation: &Installation, target: &Target) -> bool {
-        let Some(member) = target
-            .member
-            .as_ref()
-            .filter(|_| installation.contained().is_some() && !installation.is_absent())
-        else {
+        let Some(member) = &target.member else { return false };
+        if installation.contained().is_none() || installation.is_absent() {
             return false;
-        };
+        }
         let running = self.processes.iter().filter(|process| installation.has(process));
-        let running = running
-            .map(|process| config::of_process(&process.arguments, &process.environment, |_| false));
-        let stored = installation
-            .stored()
-            .and_then(Result::ok)
-            .filter(|_| installation.is_in_use())
-            .map(Stored::values);
+        let stored = installation.settings().filter(|_| installation.is_in_use());
         running
-            .chain(stored)
+            .map(RawProcess::settings)
+            .chain(stored.map(Stored::values))
             .any(|values| urls(&values, &Key::ADVERTISE_CLIENT_URLS) == member.client_urls)
     }
 

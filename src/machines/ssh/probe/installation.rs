@@ -103,13 +103,18 @@ impl Installation {
         }
     }
 
+    /// The same, if they are understood.
+    pub(super) fn settings(&self) -> Option<&Stored> {
+        self.stored()?.ok()
+    }
+
     pub(super) fn is_understood(&self) -> bool {
-        matches!(self.stored(), Some(Ok(_)))
+        self.settings().is_some()
     }
 
     /// The member name in the settings. A package's default name does not count.
     pub(super) fn member_name(&self) -> Option<&str> {
-        let name = self.stored()?.ok()?.settings.get(&Key::NAME)?;
+        let name = self.settings()?.settings.get(&Key::NAME)?;
         (name.file == name.place.file).then_some(&name.value)
     }
 
@@ -158,7 +163,7 @@ impl Installation {
     /// Where its settings put the data. If they are not understood, each volume may have it.
     pub(super) fn directories(&self) -> Vec<Directories> {
         let supervisor = self.supervisor();
-        let Some(Ok(stored)) = self.stored() else {
+        let Some(stored) = self.settings() else {
             let mounts = supervisor.mounts().unwrap_or_default().iter();
             return mounts
                 .map(|mount| Directories { data: mount.host.clone(), wal: None })
@@ -215,39 +220,32 @@ impl Installation {
             && units.iter().any(|unit| unit.is_masked && is_target(unit))
     }
 
-    fn is_quadlet(&self) -> bool {
-        matches!(self, Self::Unit { service: Some(service), .. } if service.quadlet.is_some())
-    }
-
     /// This installation as a supervisor. The caller fills in the fields that depend on the member.
     pub(super) fn supervisor(&self) -> Supervisor {
         match self {
             Self::Container(own) => Supervisor::Engine(own.supervisor()),
-            Self::Unit { state, service, lacks_program, container } => Supervisor::Unit(Unit {
-                name: self.name().to_owned(),
-                is_masked: (state.is_masked && !self.is_quadlet()) || service.is_none(),
-                is_rejected: state.is_rejected,
-                missing_file: service.as_ref().and_then(|service| service.missing_file.clone()),
-                is_quadlet: self.is_quadlet(),
-                container: container.as_ref().map(|container| container.facts.clone().into()),
-                user: service
-                    .as_ref()
-                    .and_then(|service| service.user.clone())
-                    .unwrap_or_else(|| "root".to_owned()),
-                working_directory: service
-                    .as_ref()
-                    .map(|service| service.working_directory.clone())
-                    .unwrap_or_default(),
-                sandbox: service
-                    .as_ref()
-                    .map(|service| service.sandbox.clone())
-                    .unwrap_or_default(),
-                program: service
-                    .as_ref()
-                    .and_then(|service| Some(service.etcd.as_ref().ok()?.program.clone())),
-                lacks_program: *lacks_program,
-                owns_data: false,
-            }),
+            Self::Unit { state, service, lacks_program, container } => {
+                let service = service.as_deref();
+                let is_quadlet = service.is_some_and(|service| service.quadlet.is_some());
+                let etcd = service.and_then(|service| service.etcd.as_ref().ok());
+                let user = service.and_then(|service| service.user.as_deref());
+                Supervisor::Unit(Unit {
+                    name: self.name().to_owned(),
+                    is_masked: (state.is_masked && !is_quadlet) || service.is_none(),
+                    is_rejected: state.is_rejected,
+                    missing_file: service.and_then(|service| service.missing_file.clone()),
+                    is_quadlet,
+                    container: container.as_ref().map(|container| container.facts.clone().into()),
+                    user: user.unwrap_or("root").to_owned(),
+                    working_directory: service
+                        .map(|service| service.working_directory.clone())
+                        .unwrap_or_default(),
+                    sandbox: service.map(|service| service.sandbox.clone()).unwrap_or_default(),
+                    program: etcd.map(|etcd| etcd.program.clone()),
+                    lacks_program: *lacks_program,
+                    owns_data: false,
+                })
+            }
             Self::Pod { manifest, state, pod, .. } => Supervisor::Kubelet(Kubelet {
                 runs: false,
                 manifest: manifest.clone(),

@@ -48,7 +48,7 @@ impl Session<'_> {
                 ..<_>::default()
             });
         }
-        let stored = own.and_then(|own| own.stored()?.ok()).map(Stored::values).unwrap_or_default();
+        let stored = own.and_then(Installation::settings).map(Stored::values).unwrap_or_default();
         let secrets = stored.into_iter().filter(|(key, value)| is_secret(key.as_str(), value));
         let secrets: Vec<_> = secrets.map(|(_, value)| value).collect();
         let mut last = self.read_last_start(facts, &secrets).await?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::config::File;
+use crate::config::{self, File, Values};
 use crate::evidence::hosts::{DataDirectory, DataState, Listener};
 use crate::machines::ssh::probe::session::Answer;
 use crate::machines::ssh::probe::text::decode;
@@ -50,6 +50,13 @@ pub(super) struct Directories {
 pub(super) struct RawDirectory {
     pub data: DataDirectory,
     pub database: Option<String>,
+}
+
+impl RawProcess {
+    /// The settings of etcd in its flags and variables.
+    pub(super) fn settings(&self) -> Values {
+        config::of_process(&self.arguments, &self.environment, |_| false)
+    }
 }
 
 /// `booted` is in milliseconds since 1970.

@@ -58,19 +58,16 @@ impl Inventory<'_> {
             own.and_then(|own| own.consumer_question(edited.as_deref().unwrap_or_default()));
         facts.unwritable = edited.err();
         let mut questions = questions(facts, own, peers);
-        questions.extend(
-            of_program.into_iter().chain(validation.map(|question| (Topic::Validation, question))),
-        );
-        let (paths, pairs) =
-            (file_questions(facts, &values), key_pairs(&values, &facts.supervisor));
-        questions.extend(
-            paths.iter().map(|(path, question)| (Topic::File(path.clone()), question.clone())),
-        );
-        questions.extend(
-            pairs
-                .iter()
-                .map(|(_, key)| (Topic::PublicKey(key.clone()), question("public_key", [key]))),
-        );
+        questions.extend(of_program);
+        questions.extend(validation.map(|question| (Topic::Validation, question)));
+        let paths = file_questions(facts, &values);
+        for (path, question) in &paths {
+            questions.push((Topic::File(path.clone()), question.clone()));
+        }
+        let pairs = key_pairs(&values, &facts.supervisor);
+        for (_, key) in &pairs {
+            questions.push((Topic::PublicKey(key.clone()), question("public_key", [key])));
+        }
         let answers = self.session.ask_named(questions).await?;
         let answer = |topic| answers.to(&topic);
 
@@ -273,11 +270,9 @@ fn flags(facts: &HostFacts, wanted: &StartSettings) -> Option<Vec<String>> {
         // Use a placeholder, because a secret would be visible in the process list.
         let value = if [secret::WITHHELD, secret::OTHER].contains(&&*value) { "1" } else { &value };
         let is_tried = is_flag || (change.is_some() && wanted.asked.contains(&key));
-        flags.extend(
-            key.flag()
-                .filter(|_| is_tried)
-                .map(|flag| (!is_flag && !key.is_known(), format!("--{flag}={value}"))),
-        );
+        if is_tried && let Some(flag) = key.flag() {
+            flags.push((!is_flag && !key.is_known(), format!("--{flag}={value}")));
+        }
     }
     // etcd names only the first flag that it rejects, so the fatal ones come first.
     flags.sort();
@@ -286,20 +281,18 @@ fn flags(facts: &HostFacts, wanted: &StartSettings) -> Option<Vec<String>> {
 
 /// A wrapper hides the settings, but any file that it names may have `force-new-cluster`.
 fn mentions(own: Option<&Installation>) -> Option<String> {
-    Some(match own {
-        Some(Installation::Unit { service: Some(service), .. }) if service.etcd.is_err() => {
+    match own? {
+        Installation::Unit { service: Some(service), .. } if service.etcd.is_err() => {
             let paths = service.files.iter().chain(&service.named_paths);
             let skipped = ["/proc/", "/sys/", "/dev/", "/var/log/"];
-            question(
-                "mentions",
-                paths.filter(|path| !skipped.iter().any(|prefix| path.starts_with(prefix))),
-            )
+            let paths = paths.filter(|path| !skipped.iter().any(|prefix| path.starts_with(prefix)));
+            Some(question("mentions", paths))
         }
-        Some(Installation::Pod { manifest, pod, .. }) if pod.stored.is_err() => {
-            question("mentions", [manifest])
+        Installation::Pod { manifest, pod, .. } if pod.stored.is_err() => {
+            Some(question("mentions", [manifest]))
         }
-        _ => return None,
-    })
+        _ => None,
+    }
 }
 
 /// A pod's image cannot be asked, so its tag has to do.

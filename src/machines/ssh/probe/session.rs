@@ -15,6 +15,7 @@ use crate::machines::ssh::client::SshClient;
 /// How long a host may stay silent. It is short, in case a disk hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
+#[derive(Clone)]
 pub(super) struct Session<'a> {
     pub ssh: &'a SshClient,
     pub host: String,

@@ -36,7 +36,7 @@ impl Inventory<'_> {
             Write { key: key.clone(), value: value.cloned(), place: place.clone() }
         });
         let mut writes: Vec<_> = writes.collect();
-        if let Some(Ok(template)) = own.stored().filter(|_| own.is_absent()) {
+        if let Some(template) = own.settings().filter(|_| own.is_absent()) {
             writes = in_template(writes, template);
         }
         let mut edits = if writes.is_empty() {

@@ -50,7 +50,7 @@ impl Contents {
         let now = lines.iter().find_map(|line| seconds(line.strip_prefix("time ")?));
         let (mut before, mut listing) = (std::mem::take(&mut self.files), String::new());
         for line in lines {
-            let Some([size, time, name]) = fields(line, "file") else { continue };
+            let Some([size, time, name]) = file_fields(line) else { continue };
             listing.extend([line, "\n"]);
             // Some file systems count whole seconds.
             let has_settled = seconds(time).zip(now).is_some_and(|(then, now)| then + 2 <= now);
@@ -143,7 +143,7 @@ impl Contents {
     /// Takes the listing after a delta was written. Only those writes have changed the times, so the other
     /// digests stay valid.
     pub(super) fn list_after_writing(&mut self, lines: &[String]) {
-        for [_, time, name] in lines.iter().filter_map(|line| fields(line, "file")) {
+        for [_, time, name] in lines.iter().filter_map(|line| file_fields(line)) {
             if let Some(file) = self.files.get_mut(name) {
                 file.changed = Some(time.to_owned());
             }
@@ -178,10 +178,9 @@ impl File {
     }
 }
 
-/// The three fields after a line's first word. The last one may have spaces.
-fn fields<'a>(line: &'a str, word: &str) -> Option<[&'a str; 3]> {
-    let mut fields = line.splitn(4, ' ');
-    fields.next().filter(|first| *first == word)?;
+/// The size, time and name in a line of a listing. The name may have spaces.
+fn file_fields(line: &str) -> Option<[&str; 3]> {
+    let mut fields = line.strip_prefix("file ")?.splitn(3, ' ');
     Some([fields.next()?, fields.next()?, fields.next()?])
 }
 

@@ -2,7 +2,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
-use crate::config::{Key, NotUnderstood, Surroundings};
+use crate::config::{ContainerSpec, Key, NotUnderstood, Surroundings};
 use crate::evidence::hosts::{HostFacts, Recreation};
 use crate::machines::script::FileWrite;
 use crate::machines::ssh::probe::containers::engines::RawContainer;
@@ -64,10 +64,10 @@ impl StandaloneInstallation {
         let ask = |function, first: Vec<String>| {
             question(function, first.into_iter().chain(project.options()))
         };
-        let mut all = Vec::from_iter(
-            (!self.is_absent)
-                .then(|| ask("compose_check", vec![project.files.join(", "), service.clone()])),
-        );
+        let mut all = Vec::new();
+        if !self.is_absent {
+            all.push(ask("compose_check", vec![project.files.join(", "), service.clone()]));
+        }
         for file in edited.iter().filter(|file| project.files.contains(&file.path)) {
             all.push(ask(
                 "compose_accepts",
@@ -114,38 +114,28 @@ impl StandaloneInstallation {
 
     fn losses(&self, existing: &RawContainer, next: &Surroundings) -> Vec<String> {
         let (now, spec) = (&existing.surroundings, &self.contained.spec);
-        let networks = now.networks.iter().filter(|name| !next.networks.contains(name));
-        let mounts = existing
-            .spec
-            .mounts
-            .iter()
-            .filter(|mount| !spec.mounts.contains(mount))
-            .map(|mount| &mount.container);
-        let volumes = existing
-            .spec
-            .volumes
-            .iter()
-            .filter(|volume| volume.name.is_some() && !spec.volumes.contains(volume));
-        let ports = existing
-            .spec
-            .published_ports
-            .iter()
-            .filter(|port| !spec.published_ports.contains(port));
-        let loses_policy =
-            now.restart_policy != "no" && !next.restart_policy.starts_with(&now.restart_policy);
-        networks
-            .map(|name| format!("the network `{name}`"))
-            .chain(
-                mounts
-                    .chain(volumes.map(|volume| &volume.container))
-                    .map(|path| format!("its mount at `{path}`")),
-            )
-            .chain(ports.map(|port| format!("the port {port}")))
-            .chain(loses_policy.then(|| format!("the restart policy `{}`", now.restart_policy)))
-            .chain(
-                (now.has_limits && !next.has_limits)
-                    .then(|| "its limits of memory and CPU".to_owned()),
-            )
-            .collect()
+        let mut losses = Vec::new();
+        for name in now.networks.iter().filter(|name| !next.networks.contains(name)) {
+            losses.push(format!("the network `{name}`"));
+        }
+        let ContainerSpec { mounts, volumes, published_ports, .. } = &existing.spec;
+        for mount in mounts.iter().filter(|mount| !spec.mounts.contains(mount)) {
+            losses.push(format!("its mount at `{}`", mount.container));
+        }
+        for volume in volumes {
+            if volume.name.is_some() && !spec.volumes.contains(volume) {
+                losses.push(format!("its mount at `{}`", volume.container));
+            }
+        }
+        for port in published_ports.iter().filter(|port| !spec.published_ports.contains(port)) {
+            losses.push(format!("the port {port}"));
+        }
+        if now.restart_policy != "no" && !next.restart_policy.starts_with(&now.restart_policy) {
+            losses.push(format!("the restart policy `{}`", now.restart_policy));
+        }
+        if now.has_limits && !next.has_limits {
+            losses.push("its limits of memory and CPU".to_owned());
+        }
+        losses
     }
 }

@@ -102,7 +102,7 @@ impl Installation {
         &mut self,
         session: &Session<'_>,
     ) -> Result<(), Finding> {
-        let Some(Ok(stored)) = self.stored() else { return Ok(()) };
+        let Some(stored) = self.settings() else { return Ok(()) };
         let is_relative = stored.get(&Key::DATA_DIR).is_none_or(|path| !path.starts_with('/'));
         let Some(image) = stored.get(&Key::IMAGE).filter(|_| is_relative).map(str::to_owned) else {
             return Ok(());

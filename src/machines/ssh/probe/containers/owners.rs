@@ -35,7 +35,7 @@ impl Engines {
             // A new container from a file that is not understood might lose settings. The existing one is used instead.
             let made = self.containers.iter().filter_map(RawContainer::compose);
             let known = made
-                .chain(inherited.iter().map(ComposeTemplate::service))
+                .chain(inherited.iter().map(|template| template.compose.clone()))
                 .filter(|known| known.project.name == project.name);
             let services = project
                 .services(files, &known.map(|known| known.service).collect::<Vec<_>>())
@@ -73,12 +73,11 @@ impl Engines {
         let labelled =
             self.containers.iter().filter_map(|existing| Some(existing.compose()?.project));
         let labelled: Vec<_> = labelled.collect();
-        let folders = self
-            .compose_folders
-            .iter()
-            .chain(inherited.iter().map(|template| &template.project.directory));
+        let inherited = inherited.iter().map(|template| &template.compose.project);
+        let folders =
+            self.compose_folders.iter().chain(inherited.clone().map(|project| &project.directory));
         let found = folders.filter_map(|folder| ComposeProject::in_directory(folder, files));
-        let others = found.chain(inherited.iter().map(|template| template.project.clone()));
+        let others = found.chain(inherited.cloned());
         let others = others.filter(|other| labelled.iter().all(|own| own.name != other.name));
         let mut seen = BTreeSet::new();
         labelled
@@ -124,11 +123,8 @@ impl Engines {
             .filter(|volume| volume.name.is_none());
         for volume in spec.volumes.iter().chain(of_image) {
             let container = volume.container.clone();
-            match volume
-                .name
-                .clone()
-                .and_then(|name| self.volumes.get(&(spec.engine, name))?.clone())
-            {
+            let folder = |name| self.volumes.get(&(spec.engine, name))?.clone();
+            match volume.name.clone().and_then(folder) {
                 Some(host) => mounts.push(Mount { host, container }),
                 None => drop(unreliable.insert(container)),
             }

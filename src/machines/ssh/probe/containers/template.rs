@@ -11,8 +11,7 @@ const ABOUT_OTHERS: [&str; 4] = ["dns", "dns_search", "extra_hosts", "image"];
 /// A project of one file, with only the peer's service. It may hold secrets.
 #[derive(Clone)]
 pub(in crate::machines::ssh) struct ComposeTemplate {
-    pub(super) project: ComposeProject,
-    service: String,
+    pub(super) compose: Compose,
     text: String,
 }
 
@@ -27,15 +26,8 @@ impl ComposeTemplate {
             env_files: Vec::new(),
             ..project.clone()
         };
-        Some(Self {
-            project: one_file,
-            service: service.clone(),
-            text: project.template(service, files).ok()?,
-        })
-    }
-
-    pub(super) fn service(&self) -> Compose {
-        Compose { project: self.project.clone(), service: self.service.clone() }
+        let compose = Compose { project: one_file, service: service.clone() };
+        Some(Self { compose, text: project.template(service, files).ok()? })
     }
 
     /// The same for another host. What one of the `others` has too is not this peer's own, and stays as it is.
@@ -56,23 +48,24 @@ impl ComposeTemplate {
                 |other: &&Self| other.text.split_inclusive('\n').any(|theirs| theirs == line);
             own(line, ABOUT_OTHERS.contains(&field) || others.iter().any(has_line))
         });
-        let ComposeProject { name, directory, files, .. } = &self.project;
-        let is_shared = others.iter().any(|other| other.project == self.project);
+        let ComposeProject { name, directory, files, .. } = &self.compose.project;
+        let is_shared = others.iter().any(|other| other.compose.project == self.compose.project);
         let project = ComposeProject {
             name: own(name, is_shared),
             directory: own(directory, is_shared),
             files: files.iter().map(|file| own(file, is_shared)).collect(),
             env_files: Vec::new(),
         };
-        let service = own(&self.service, others.iter().any(|other| other.service == self.service));
-        Self { project, service, text: lines.collect() }
+        let service = &self.compose.service;
+        let service = own(service, others.iter().any(|other| other.compose.service == *service));
+        Self { compose: Compose { project, service }, text: lines.collect() }
     }
 
     /// Lets readers see the file as if it were there, unless the host has a compose file of its own in that place.
     pub(in crate::machines::ssh::probe) fn stand_in(&self, files: &mut Files) {
-        let Some(path) = self.project.files.first() else { return };
+        let Some(path) = self.compose.project.files.first() else { return };
         if files.get(path).is_none()
-            && ComposeProject::in_directory(&self.project.directory, files).is_none()
+            && ComposeProject::in_directory(&self.compose.project.directory, files).is_none()
         {
             files.assume(File {
                 path: path.clone(),
