@@ -1,10 +1,10 @@
 //! Follows the help of findings on real servers. The cases are in `advice.txt`.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio, id};
+use std::process::{Command, Stdio};
 use std::{env, fs, thread};
 
-use support::{PASSWORD, Program, Servers, Tls, advice};
+use support::{Network, PASSWORD, Program, Servers, Tls, advice};
 use tempfile::TempDir;
 
 /// A folder with a sandbox, which is shut down on drop.
@@ -35,15 +35,16 @@ impl Drop for Desk {
 #[ignore = "long"]
 fn advice_leads_on() {
     thread::scope(|scope| {
-        for (part, stories) in include_str!("advice.txt").split("\n## ").enumerate() {
+        for stories in include_str!("advice.txt").split("\n## ") {
             let (_heading, stories) = stories.split_once('\n').unwrap();
-            scope.spawn(move || follow(stories, &format!("127.5{part}.{}", id() % 200)));
+            scope.spawn(move || follow(stories));
         }
     });
 }
 
-/// Follows the stories on new servers. `network` is the first three bytes of the sandbox's addresses.
-fn follow(stories: &str, network: &str) {
+/// Follows the stories on new servers.
+fn follow(stories: &str) {
+    let network = Network::free();
     // Use one etcd version: help does not depend on it.
     let program = Program::all().pop().unwrap();
     let mut users = Servers::start(&program, 1, None, &[]);

@@ -2,62 +2,20 @@
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
-use support::{Program, Servers, Tls};
-use tempfile::TempDir;
+use support::{Network, Program, Servers, Tls};
 
+use crate::desk::Desk;
 use crate::{connect, find, number, until};
-
-/// A folder for running commands against a sandbox.
-pub(crate) struct Desk {
-    pub(crate) folder: TempDir,
-    pub(crate) etcd: PathBuf,
-}
-
-impl Desk {
-    pub(crate) fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
-        command.args(line.split_whitespace()).current_dir(self.folder.path()).env_clear();
-        command.env("PATH", "/usr/bin:/bin:/usr/sbin:/sbin").env("HOME", self.folder.path());
-        command.stdin(Stdio::null());
-        command
-    }
-
-    /// Runs a command, asserts its exit code, and returns its output.
-    pub(crate) fn run(&self, line: &str, code: i32) -> String {
-        let output = self.command(line).output().unwrap();
-        let told = [output.stdout, output.stderr].concat();
-        let told = String::from_utf8(told).unwrap();
-        assert_eq!(output.status.code(), Some(code), "{line}\n{told}");
-        told
-    }
-
-    /// Writes a topology file that replaces `infra2` with another member.
-    pub(crate) fn replace(&self, file: &str, name: &str) {
-        let text = fs::read_to_string(self.folder.path().join("sandbox/topology.yaml")).unwrap();
-        let host = format!(".1{}:", name.trim_start_matches("infra").parse::<u8>().unwrap() + 1);
-        let text = text.replace("infra2", name).replace(".13:", &host);
-        fs::write(self.folder.path().join("sandbox").join(file), text).unwrap();
-    }
-}
-
-impl Drop for Desk {
-    fn drop(&mut self) {
-        let _ = self.command("sandbox down").output();
-    }
-}
 
 #[tokio::test]
 async fn a_cluster_from_its_first_day() {
     for program in Program::all() {
-        let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") };
-        let file = desk.run(
-            &format!("sandbox up --first-address 127.0.9.11 --etcd {}", desk.etcd.display()),
-            0,
-        );
+        let desk = Desk::new(&program);
+        let file = desk.start_sandbox(3);
         assert!(file.starts_with("sandbox/topology.yaml\n"), "{file}");
         let status = desk.run("status -f sandbox/topology.yaml", 0);
         assert!(status.contains("voters 3, healthy 3"), "{status}");
@@ -130,11 +88,9 @@ async fn a_cluster_from_its_first_day() {
 #[test]
 fn what_is_left_to_a_person_is_no_error() {
     for program in Program::all() {
-        let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") };
-        let etcd = desk.etcd.display();
-        desk.run(&format!("sandbox up --first-address 127.0.10.11 --etcd {etcd}"), 0);
+        let desk = Desk::with_sandbox(&program);
         let file = desk.folder.path().join("adopted.yaml");
-        let adopt = "adopt --endpoints 127.0.10.11:2379 --name two -o adopted.yaml";
+        let adopt = &format!("adopt --endpoints {} --name two -o adopted.yaml", desk.client_url(0));
 
         // A full disk must not leave a partial file that would block the next attempt.
         let mut full = Command::new("sh");
@@ -155,8 +111,10 @@ fn what_is_left_to_a_person_is_no_error() {
         let told = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(output.status.success(), "{told}");
         assert!(fs::read_dir(&scripts).unwrap().next().is_none(), "a log has the script itself");
-        let outline =
-            "To stop infra2, this has to happen on 127.0.10.13:\n      Check that the data";
+        let outline = &format!(
+            "To stop infra2, this has to happen on {}:\n      Check that the data",
+            desk.address(2)
+        );
         assert!(told.find(outline).unwrap() < told.find("main() {").unwrap(), "{told}");
         assert!(told.contains("\nWarning: stopping infra2 has to be done by hand"), "{told}");
         assert!(told.contains("Apply complete!") && !told.contains("Error: "), "{told}");
@@ -167,7 +125,7 @@ fn what_is_left_to_a_person_is_no_error() {
 async fn an_adopted_file_finds_its_certificates_from_another_folder() {
     let servers = Servers::start(&Program::all()[0], 1, Some(Tls::MUTUAL), &[]);
     until(&connect(&servers), "voters=(m1)").await;
-    let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: PathBuf::new() };
+    let desk = Desk::new(&Program::all()[0]);
     for file in ["ca.crt", "client.crt", "client.key"] {
         fs::copy(servers.file(file), desk.folder.path().join(file)).unwrap();
     }
@@ -186,7 +144,7 @@ async fn an_election_is_waited_for() {
         let mut servers = Servers::start(&program, 3, None, &flags);
         let seen = until(&connect(&servers), "voters=(m1 m2 m3)").await;
         servers.kill(number(find(&seen, true)));
-        let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") };
+        let desk = Desk::new(&program);
         let urls = [1, 2, 3].map(|i| servers.client_url(i)).join(",");
         let status = desk.run(&format!("status --endpoints {urls}"), 3);
         assert!(status.contains("voters 3, healthy 2, quorum 2, can lose 0"), "{status}");
@@ -198,7 +156,7 @@ async fn an_election_is_waited_for() {
 fn ctrl_c_before_the_first_step() {
     let servers = Servers::start(&Program::all()[0], 1, None, &[]);
     servers.etcdctl(&["put", "etcdplan/lock", "somebody"]);
-    let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: PathBuf::new() };
+    let desk = Desk::new(&Program::all()[0]);
     desk.run(&format!("adopt --endpoints {} -o test.yaml", servers.client_url(1)), 0);
     let line = "apply -f test.yaml --restart all --allow-outage --yes --lock-timeout 5m";
     let mut apply = desk.command(line);
@@ -227,9 +185,10 @@ fn url(file: &str) -> String {
 #[test]
 fn files_that_name_a_web_server_are_read_back() {
     let program = Program::all().pop().unwrap();
-    let web = "http://127.0.9.200:2381";
+    let network = Network::free();
+    let web = &format!("http://{network}.1:2381");
     let servers = Servers::start(&program, 1, None, &["--listen-metrics-urls", web]);
-    let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") };
+    let desk = Desk::new(&program);
     desk.run(&format!("adopt --endpoints {},{web} -o t.yaml", servers.client_url(1)), 0);
     let recording = desk.run("observe -f t.yaml", 0);
     assert!(recording.contains(&format!("\"{web}\": \"0000000000000000\"")), "{recording}");

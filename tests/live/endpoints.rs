@@ -148,7 +148,8 @@ async fn a_user_without_a_role_is_told_that_the_metrics_are_elsewhere() {
     // Other releases give every user the status.
     let hides_status = |program: &Program| program.version == "3.5.30";
     let Some(program) = Program::all_with("etcd 3.5.30", hides_status).pop() else { return };
-    let flags = ["--listen-client-http-urls", "http://127.0.9.201:2382"];
+    let network = support::Network::free();
+    let flags = ["--listen-client-http-urls", &format!("http://{network}.1:2382")];
     let mut servers = Servers::start(&program, 1, None, &flags);
     servers.enable_users();
     let cluster = Cluster::new(crate::log_in("plain", settings(&servers))).unwrap();

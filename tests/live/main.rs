@@ -22,6 +22,7 @@ mod changes;
 mod commands;
 mod copies;
 mod damaged_data;
+mod desk;
 mod divergence;
 mod doctor;
 mod drills;

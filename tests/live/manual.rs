@@ -46,7 +46,7 @@ fn a_cluster_is_adopted_changed_and_watched() {
     let commands = |page| blocks(page, "prod-eu.yaml").concat();
     let later = ["members", "documents", "ci", "space", "monitoring"];
     let later = later.map(commands).concat();
-    let output = run(1, &Program::all()[0], &[PROD_EU, &commands("adopt"), edit, &later]);
+    let output = run(&Program::all()[0], &[PROD_EU, &commands("adopt"), edit, &later]);
     assert!(output.contains("Apply complete! 1 added, 0 changed, 1 destroyed."), "{output}");
     assert!(!output.contains("look at prod-eu"), "{output}");
 }
@@ -57,7 +57,7 @@ fn a_cluster_is_examined() {
     let backup = "mkdir backups; mv $(etcdplan backup -f prod-eu.yaml .) backups/prod-eu-2026-11-24T115547Z.db";
     let commands = blocks("doctor", "etcdplan").concat().replace('\n', " || [ $? = 3 ]\n");
     let output =
-        run(6, &Program::all()[0], &[PROD_EU, backup, &commands, "grep -c Latency doctor.html"]);
+        run(&Program::all()[0], &[PROD_EU, backup, &commands, "grep -c Latency doctor.html"]);
     assert_eq!(output.matches("Space by prefix").count(), 2, "{output}");
 }
 
@@ -68,14 +68,14 @@ fn atlantis_plans_and_applies() {
     let commands = settings.lines().filter_map(|line| line.trim().strip_prefix("- run: "));
     let commands = commands.collect::<Vec<_>>().join("\n");
     let variables = "PROJECT_NAME=prod-eu PLANFILE=prod-eu.tfplan";
-    let output = run(2, &Program::all()[0], &[PROD_EU, variables, &commands]);
+    let output = run(&Program::all()[0], &[PROD_EU, variables, &commands]);
     assert!(output.contains("No changes."), "{output}");
 }
 
 #[test]
 fn the_tutorial_replaces_a_member_and_recovers() {
     for program in Program::all() {
-        let output = run(3, &program, &["ANSWER=sandbox", &blocks("tutorial", "").concat()]);
+        let output = run(&program, &["ANSWER=sandbox", &blocks("tutorial", "").concat()]);
         assert_eq!(output.matches("Apply complete!").count(), 2, "{}: {output}", program.version);
     }
 }
@@ -100,7 +100,7 @@ fn every_way_back_from_a_lost_quorum_is_planned() {
         "ANSWER=sandbox",
         &recovery("apply recovery.json\n"),
     ];
-    let output = run(4, &Program::all()[0], &script);
+    let output = run(&Program::all()[0], &script);
     // The name of a backup would make the table of steps too wide.
     let restores = output.lines().filter(|line| line.contains(" from the backup  "));
     assert_eq!(restores.filter(|line| line.ends_with("no quorum")).count(), 2, "{output}");
@@ -121,7 +121,7 @@ fn a_named_sandbox_grows_step_by_step_and_is_kept() {
         etcdplan sandbox down --keep-data
         [ "$(etcdplan sandbox status | grep -c ended)" = 2 ]
     "#;
-    let output = run(5, &Program::all()[0], &[script]);
+    let output = run(&Program::all()[0], &[script]);
     for said in ["a: b", "Stopped after 1 of 2 steps", "exit code 5", "Apply complete!"] {
         assert!(output.contains(said), "{said}: {output}");
     }
@@ -139,7 +139,7 @@ fn an_unfinished_apply_is_continued_by_pasting_its_help() {
         printf 'yes\nsandbox\n' | script -qec "$command" /dev/null
         etcdplan show
     "#;
-    let output = run(7, &Program::all()[0], &[script]);
+    let output = run(&Program::all()[0], &[script]);
     for said in
         ["type the name", "E0007", "Apply complete!", "stopped  restart infra0, infra1, infra2"]
     {
@@ -183,7 +183,7 @@ fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
         &write,
     ];
     for program in Program::all() {
-        let output = run(8, &program, &script);
+        let output = run(&program, &script);
         assert_eq!(output.matches("exists: /app/rewritten").count(), 2, "{output}");
     }
 }
@@ -198,8 +198,9 @@ fn blocks(name: &str, word: &str) -> Vec<String> {
 }
 
 /// Runs a script in its own folder and subnet. Every command must succeed.
-fn run(network: u8, program: &Program, script: &[&str]) -> String {
-    let first = format!("127.4{network}.{}.11", std::process::id() % 200);
+fn run(program: &Program, script: &[&str]) -> String {
+    let network = support::Network::free();
+    let first = format!("{network}.11");
     let script = script
         .join("\n")
         .replace("sandbox up", &format!("sandbox up --first-address {first}"))

@@ -10,31 +10,25 @@ use std::time::Duration;
 use serde_json::Value;
 use support::Program;
 
-use crate::commands::Desk;
+use crate::desk::Desk;
 
 const FILE: &str = "-f sandbox/topology.yaml";
 
 /// A sandbox of three, whose member infra2 gets into trouble.
 struct Sandbox {
     desk: Desk,
-    network: &'static str,
 }
 
 impl Sandbox {
-    fn up(program: &Program, network: &'static str) -> Self {
-        let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") };
-        desk.run(
-            &format!("sandbox up --first-address {network}.11 --etcd {}", desk.etcd.display()),
-            0,
-        );
-        Self { desk, network }
+    fn up(program: &Program) -> Self {
+        Self { desk: Desk::with_sandbox(program) }
     }
 
     fn path(&self, member: usize, name: &str) -> PathBuf {
         let topology = fs::read(self.desk.folder.path().join("sandbox/topology.yaml")).unwrap();
         let topology: Value = serde_yaml::from_slice(&topology).unwrap();
         let root = topology["driver"]["process"]["root"].as_str().unwrap_or(".");
-        let own = format!("sandbox/{root}/infra{member}/{}.1{}/{name}", self.network, member + 1);
+        let own = format!("sandbox/{root}/infra{member}/{}/{name}", self.desk.address(member));
         self.desk.folder.path().join(own)
     }
 
@@ -49,12 +43,7 @@ impl Sandbox {
 
     fn etcdctl(&self, arguments: &str) -> String {
         let mut etcdctl = Command::new(self.desk.etcd.with_file_name("etcdctl"));
-        etcdctl.args([
-            "--endpoints",
-            &format!("{}.11:2379", self.network),
-            "--command-timeout",
-            "60s",
-        ]);
+        etcdctl.args(["--endpoints", &self.desk.client_url(0), "--command-timeout", "60s"]);
         let ran = etcdctl.args(arguments.split(' ')).output().unwrap();
         assert!(ran.status.success(), "{ran:?}");
         String::from_utf8(ran.stdout).unwrap()
@@ -80,7 +69,7 @@ impl Sandbox {
 #[ignore = "long"]
 fn each_cause_is_named_and_its_remedy_works() {
     for program in Program::all() {
-        let sandbox = Sandbox::up(&program, "127.0.57");
+        let sandbox = Sandbox::up(&program);
         sandbox.etcdctl("put kept value");
         assert_eq!(sandbox.causes(), [""; 0]);
 
@@ -88,7 +77,7 @@ fn each_cause_is_named_and_its_remedy_works() {
         assert!(sandbox.desk.run(&format!("status {FILE}"), 3).contains("--hosts`"));
         assert_eq!(sandbox.causes(), ["infra2 stopped start"]);
 
-        let squatter = TcpListener::bind("127.0.57.13:2379").unwrap();
+        let squatter = TcpListener::bind((sandbox.desk.address(2), 2379)).unwrap();
         sandbox.apply("--restart infra2 --allow-outage", 5);
         drop(squatter);
         assert_eq!(sandbox.causes(), ["infra2 address repair"]);
@@ -113,7 +102,7 @@ fn each_cause_is_named_and_its_remedy_works() {
 #[test]
 #[ignore = "long"]
 fn a_removed_member_is_not_started_with_the_others() {
-    let sandbox = Sandbox::up(&Program::all().pop().unwrap(), "127.0.58");
+    let sandbox = Sandbox::up(&Program::all().pop().unwrap());
     sandbox.signal(2, "-TERM");
     let members = sandbox.etcdctl("member list");
     let id =
@@ -130,19 +119,19 @@ fn a_removed_member_is_not_started_with_the_others() {
 #[ignore = "long"]
 fn a_member_that_was_restored_by_hand_is_replaced() {
     let program = Program::all().pop().unwrap();
-    let sandbox = Sandbox::up(&program, "127.0.59");
+    let sandbox = Sandbox::up(&program);
     sandbox.signal(2, "-TERM");
     let data = sandbox.path(2, "data");
     fs::remove_dir_all(&data).unwrap();
+    let url = sandbox.desk.client_url(2);
     let mut alone = Command::new(&sandbox.desk.etcd);
     alone.arg("--data-dir").arg(&data).stderr(File::create(sandbox.path(2, "etcd.log")).unwrap());
-    alone.args(["--listen-peer-urls", "http://127.0.59.13:2380"]);
-    alone.args(["--listen-client-urls", "http://127.0.59.13:2379"]);
-    let mut alone =
-        alone.args(["--advertise-client-urls", "http://127.0.59.13:2379"]).spawn().unwrap();
-    sandbox.etcdctl("--endpoints 127.0.59.13:2379 endpoint health");
+    alone.args(["--listen-peer-urls", &format!("http://{}:2380", sandbox.desk.address(2))]);
+    alone.args(["--listen-client-urls", &url]);
+    let mut alone = alone.args(["--advertise-client-urls", &url]).spawn().unwrap();
+    sandbox.etcdctl(&format!("--endpoints {url} endpoint health"));
     // The file has no `cluster.id`, so the endpoint says which cluster is meant.
-    let status = format!("status {FILE} --endpoints http://127.0.59.11:2379");
+    let status = format!("status {FILE} --endpoints {}", sandbox.desk.client_url(0));
     let (status, causes) = (sandbox.desk.command(&status).output(), sandbox.causes());
     alone.kill().unwrap();
     alone.wait().unwrap();
@@ -158,7 +147,7 @@ fn a_member_that_was_restored_by_hand_is_replaced() {
 /// The stand-in opens a WAL, and so passes for an etcd that has started.
 #[test]
 fn an_exit_after_the_start_ends_the_run() {
-    let sandbox = Sandbox::up(&Program::all().pop().unwrap(), "127.0.60");
+    let sandbox = Sandbox::up(&Program::all().pop().unwrap());
     let (real, folder) = (sandbox.desk.etcd.display().to_string(), sandbox.desk.folder.path());
     let script = format!(
         r#"#!/bin/sh

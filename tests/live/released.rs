@@ -6,33 +6,30 @@ use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use serde_json::{Value, json};
-use support::Program;
+use support::{Network, Program};
 
-use crate::commands::Desk;
+use crate::desk::Desk;
 
-fn sandbox(first_address: &str) -> Desk {
-    let etcd = Program::all().pop().unwrap().path("etcd");
-    let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd };
-    let etcd = desk.etcd.display();
-    desk.run(&format!("sandbox up --first-address {first_address} --etcd {etcd}"), 0);
+/// The file lacks `syncSettings`, which the first releases neither wrote nor read.
+fn sandbox(network: Network) -> Desk {
+    let desk = Desk::on(network, &Program::all().pop().unwrap());
+    desk.start_sandbox(3);
+    let file = desk.folder.path().join("sandbox/topology.yaml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace(", syncSettings: true", ""))
+        .unwrap();
     desk
 }
 
-fn etcdctl(desk: &Desk, endpoint: &str, arguments: &[&str]) {
+fn etcdctl(desk: &Desk, arguments: &[&str]) {
     let mut command = Command::new(desk.etcd.with_file_name("etcdctl"));
-    succeed(command.args(["--endpoints", endpoint]).args(arguments));
+    succeed(command.args(["--endpoints", &desk.client_url(0)]).args(arguments));
 }
-
-/// A sandbox at the address of the samples has their cluster id and member ids. One test at a time can use it.
-static SAMPLE_ADDRESS: Mutex<()> = Mutex::new(());
 
 #[test]
 #[ignore = "long"]
 fn frozen_plans_are_applied() {
-    let _address = SAMPLE_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner);
     for (release, replace) in [
         ("7931256", "replace"),
         ("f22ab59", "replace"),
@@ -40,7 +37,7 @@ fn frozen_plans_are_applied() {
         ("08b7438", "backup"),
         ("6e237da", "extends"),
     ] {
-        let desk = sandbox("127.0.50.11");
+        let desk = sandbox(Network::of_the_samples());
         let folder = desk.folder.path();
         symlink("sandbox", folder.join("topologies")).unwrap();
         for (plan, copy) in [(replace, "replace.json"), ("shrink", "shrink.json")] {
@@ -61,9 +58,8 @@ fn frozen_plans_are_applied() {
 #[test]
 #[ignore = "long"]
 fn frozen_keys_are_read() {
-    let _address = SAMPLE_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner);
-    let desk = sandbox("127.0.50.11");
-    let etcdctl = |arguments: &[&str]| etcdctl(&desk, "127.0.50.11:2379", arguments);
+    let desk = sandbox(Network::of_the_samples());
+    let etcdctl = |arguments: &[&str]| etcdctl(&desk, arguments);
     let put = |name: &str| {
         let file = fs::read(format!("tests/released/eb94a4a/keys/{name}.json")).unwrap();
         let keys: BTreeMap<String, String> = serde_json::from_slice(&file).unwrap();
@@ -118,8 +114,7 @@ fn frozen_keys_are_read() {
 #[test]
 #[ignore = "long"]
 fn frozen_records_of_settings_reboots_and_change_ids_are_read() {
-    let _address = SAMPLE_ADDRESS.lock().unwrap_or_else(PoisonError::into_inner);
-    let desk = sandbox("127.0.50.11");
+    let desk = sandbox(Network::of_the_samples());
     let release = fs::canonicalize("tests/released/6e237da").unwrap();
     let file = release.join("topologies/settings-changed.yaml");
     fs::copy(file, desk.folder.path().join("next.yaml")).unwrap();
@@ -138,7 +133,7 @@ fn frozen_records_of_settings_reboots_and_change_ids_are_read() {
             serde_json::from_str(sample("keys")[key].as_str().unwrap()).unwrap();
         // A record from beyond the end of this cluster's log would be void.
         record["raftIndex"] = 1.into();
-        etcdctl(&desk, "127.0.50.11:2379", &["put", key, &record.to_string()]);
+        etcdctl(&desk, &["put", key, &record.to_string()]);
         let seen: Value = serde_json::from_str(&desk.run("observe -f next.yaml -q", 0)).unwrap();
         assert_eq!(seen.pointer(part), Some(sample("recordings").pointer(part).unwrap()), "{name}");
     }
@@ -147,12 +142,12 @@ fn frozen_records_of_settings_reboots_and_change_ids_are_read() {
 #[test]
 #[ignore = "long"]
 fn a_learner_that_does_not_join_is_removed() {
-    let desk = sandbox("127.0.51.11");
+    let desk = sandbox(Network::free());
     let file = desk.folder.path().join("sandbox/next.yaml");
     desk.replace("next.yaml", "infra3");
     let good = fs::read_to_string(&file).unwrap();
     let good = good.replace("policy: {", "policy: { onFailedJoin: remove,");
-    let data = "sandbox/members/infra3/127.0.51.14/data";
+    let data = &format!("sandbox/members/infra3/{}/data", desk.address(3));
     let is_removed = |line: &str| {
         let told = desk.run(line, 5);
         assert!(told.contains("infra3 did not join, and was removed again"), "{told}");
@@ -164,7 +159,7 @@ fn a_learner_that_does_not_join_is_removed() {
     // Its port is taken, so it does not start.
     fs::write(&file, &good).unwrap();
     assert!(desk.run("plan -f sandbox/next.yaml -o plan.json", 0).contains("[W0411]"));
-    let taken = TcpListener::bind("127.0.51.14:2380").unwrap();
+    let taken = TcpListener::bind((desk.address(3), 2380)).unwrap();
     is_removed("apply plan.json --yes");
     drop(taken);
 
@@ -175,7 +170,8 @@ fn a_learner_that_does_not_join_is_removed() {
     assert_eq!(held, fs::read_to_string(desk.folder.path().join("plan.json")).unwrap());
 
     // It runs, but not where the others look for it.
-    let elsewhere = "name: infra3, host: { listenPeerURLs: [http://127.0.51.14:2390] },";
+    let elsewhere =
+        &format!("name: infra3, host: {{ listenPeerURLs: [http://{}:2390] }},", desk.address(3));
     fs::write(&file, good.replace("name: infra3,", elsewhere)).unwrap();
     desk.run("apply -f sandbox/next.yaml --yes --until s1", 0);
     is_removed("apply -f sandbox/next.yaml --yes --step-timeout 5s");
@@ -206,7 +202,7 @@ fn replace_with_a_requirement(desk: &Desk) {
 #[test]
 #[ignore = "handover"]
 fn a_plan_that_a_release_stopped_is_finished() {
-    let desk = sandbox("127.0.52.11");
+    let desk = sandbox(Network::free());
     let old = |line: &str| released(&desk, line);
     desk.replace("next.yaml", "infra3");
     for request in ["", " --restart all"] {
@@ -225,7 +221,7 @@ fn a_plan_that_a_release_stopped_is_finished() {
 #[test]
 #[ignore = "format-2"]
 fn a_release_before_format_3_refuses_a_plan_of_which_it_would_skip_a_part() {
-    let desk = sandbox("127.0.53.11");
+    let desk = sandbox(Network::free());
     replace_with_a_requirement(&desk);
     desk.run("plan -f sandbox/next.yaml -o plan.json", 0);
     let refused = released(&desk, "apply plan.json --yes").output().unwrap();
@@ -235,7 +231,7 @@ fn a_release_before_format_3_refuses_a_plan_of_which_it_would_skip_a_part() {
 #[test]
 #[ignore = "format-3"]
 fn what_a_release_since_format_3_began_is_finished() {
-    let desk = sandbox("127.0.54.11");
+    let desk = sandbox(Network::free());
     // The release stops after the first step of this kind. Returns its plan.
     let begin = |request: &str, kind: &str| {
         succeed(&mut released(&desk, &format!("plan -f sandbox/next.yaml -o plan.json{request}")));
@@ -255,7 +251,7 @@ fn what_a_release_since_format_3_began_is_finished() {
     replace_with_a_requirement(&desk);
     // This history gives every member space to free.
     for _ in 0..40 {
-        etcdctl(&desk, "127.0.54.11:2379", &["put", "key", &"x".repeat(100_000)]);
+        etcdctl(&desk, &["put", "key", &"x".repeat(100_000)]);
     }
     for (request, kind) in [("", "start"), (" --free-space", "defragment")] {
         assert_eq!(begin(request, kind)["formatVersion"], "3");
@@ -273,7 +269,7 @@ fn what_a_release_since_format_3_began_is_finished() {
 #[test]
 #[ignore = "change-id"]
 fn what_a_release_began_continues_under_its_change_id() {
-    let desk = sandbox("127.0.49.11");
+    let desk = sandbox(Network::free());
     let path = |name: &str| desk.folder.path().join("sandbox").join(name);
     let write_quota = |gibibytes: u64| {
         let mut file: Value =
@@ -296,7 +292,7 @@ fn what_a_release_began_continues_under_its_change_id() {
         apply
     };
     let processes = || {
-        let files = (0..3).map(|n| path(&format!("members/infra{n}/127.0.49.1{}/etcd.pid", n + 1)));
+        let files = (0..3).map(|n| path(&format!("members/infra{n}/{}/etcd.pid", desk.address(n))));
         files.map(|file| fs::read_to_string(file).unwrap()).collect::<BTreeSet<_>>()
     };
     // Returns how many members were restarted.

@@ -8,17 +8,10 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 use support::Program;
 
-use crate::commands::{Desk, raise_alarm};
+use crate::commands::raise_alarm;
+use crate::desk::Desk;
 
 const APPLY: &str = "apply --format json --yes";
-
-fn sandbox(first_address: &str) -> Desk {
-    let etcd = Program::all().pop().unwrap().path("etcd");
-    let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd };
-    let up = format!("sandbox up --first-address {first_address} --etcd {}", desk.etcd.display());
-    desk.run(&up, 0);
-    desk
-}
 
 fn start(desk: &Desk, arguments: &str) -> Child {
     let mut command = desk.command(&format!("{APPLY} {arguments}"));
@@ -45,7 +38,7 @@ fn steps(result: &Value) -> [usize; 2] {
 
 #[tokio::test]
 async fn every_ending_has_a_result() {
-    let desk = sandbox("127.0.57.11");
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
     let apply = |arguments: &str, outcome, code| result(start(&desk, arguments), outcome, code);
     desk.replace("next.yaml", "infra3");
 
@@ -66,7 +59,7 @@ async fn every_ending_has_a_result() {
     assert!(steps(&applied)[1] == 0 && applied["reason"].is_null(), "{applied}");
     assert_eq!(applied["cluster"]["standing"]["healthy"], 3);
 
-    raise_alarm("http://127.0.57.11:2379").await;
+    raise_alarm(&desk.client_url(0)).await;
     let unchanged = apply(&reviewed, "unchanged", 3);
     assert_ne!(unchanged["changeID"], unchanged["expectedID"]);
     assert_eq!(unchanged["cluster"]["alarms"], json!(["NOSPACE"]));
@@ -76,10 +69,11 @@ async fn every_ending_has_a_result() {
 
 #[test]
 fn a_signal_while_planning_has_a_result() {
-    let silent = TcpListener::bind("127.0.58.11:2379").unwrap();
-    let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: "etcd".into() };
+    let desk = Desk::new(&Program::all()[0]);
+    let host = desk.address(0);
+    let silent = TcpListener::bind((host.as_str(), 2379)).unwrap();
     let member =
-        "{ name: a, peerURLs: [http://127.0.58.11:2380], clientURLs: [http://127.0.58.11:2379] }";
+        format!("{{ name: a, peerURLs: [http://{host}:2380], clientURLs: [http://{host}:2379] }}");
     let file = format!("apiVersion: etcdplan/v1\ncluster: {{ name: a }}\nmembers: [{member}]\n");
     fs::write(desk.folder.path().join("a.yaml"), file).unwrap();
     let apply = start(&desk, "-f a.yaml");
@@ -90,7 +84,7 @@ fn a_signal_while_planning_has_a_result() {
 
 #[test]
 fn a_signal_during_the_run_has_a_result() {
-    let desk = sandbox("127.0.59.11");
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
     let file = desk.folder.path().join("sandbox/topology.yaml");
     let hook =
         "hooks: { afterStart: [sh, -c, 'echo is waiting; until [ -e GO ]; do sleep 0.1; done'] }\n";

@@ -6,11 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 use support::{PASSWORD, Program, Servers};
 
-use crate::commands::Desk;
-
-fn desk(program: &Program) -> Desk {
-    Desk { folder: tempfile::tempdir().unwrap(), etcd: program.path("etcd") }
-}
+use crate::desk::Desk;
 
 fn change_id(desk: &Desk, arguments: &str) -> String {
     desk.run(&format!("plan {arguments} -o plan.json"), 0);
@@ -20,8 +16,7 @@ fn change_id(desk: &Desk, arguments: &str) -> String {
 
 #[test]
 fn only_the_reviewed_change_is_applied() {
-    let desk = desk(&Program::all().pop().unwrap());
-    desk.run(&format!("sandbox up --first-address 127.0.55.11 --etcd {}", desk.etcd.display()), 0);
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
     desk.replace("next.yaml", "infra3");
     let [before, next] = ["topology", "next"].map(|name| {
         let file = format!("-f sandbox/{name}.yaml");
@@ -49,8 +44,7 @@ fn only_the_reviewed_change_is_applied() {
 #[test]
 #[ignore = "long"]
 fn a_change_of_settings_is_a_change() {
-    let desk = desk(&Program::all().pop().unwrap());
-    desk.run(&format!("sandbox up --first-address 127.0.56.11 --etcd {}", desk.etcd.display()), 0);
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
     let set = |value: &str| {
         let text = fs::read_to_string(desk.folder.path().join("sandbox/topology.yaml")).unwrap();
         let mut file: Value = serde_yaml::from_str(&text).unwrap();
@@ -61,7 +55,7 @@ fn a_change_of_settings_is_a_change() {
     let etcdctl = |arguments: &[&str]| {
         let mut etcdctl = Command::new(desk.etcd.with_file_name("etcdctl"));
         let ran =
-            etcdctl.args(["--endpoints", "127.0.56.11:2379"]).args(arguments).output().unwrap();
+            etcdctl.args(["--endpoints", &desk.client_url(0)]).args(arguments).output().unwrap();
         assert!(ran.status.success(), "{ran:?}");
         String::from_utf8(ran.stdout).unwrap()
     };
@@ -110,9 +104,8 @@ fn a_change_of_settings_is_a_change() {
 
 #[test]
 fn a_new_users_edit_of_a_setting_is_a_change() {
-    let desk = desk(&Program::all().pop().unwrap());
-    let etcd = desk.etcd.display();
-    desk.run(&format!("sandbox up --members 1 --first-address 127.0.60.11 --etcd {etcd}"), 0);
+    let desk = Desk::new(&Program::all().pop().unwrap());
+    desk.start_sandbox(1);
     let plan = |file: &str, code| {
         desk.run(&format!("plan -f {file} --allow-outage --detailed-exitcode"), code)
     };
@@ -121,7 +114,9 @@ fn a_new_users_edit_of_a_setting_is_a_change() {
         let edited = desk.folder.path().join(file).with_file_name("edited.yaml");
         fs::write(edited, format!("{text}host: {{ env: {{ {env} }} }}\n")).unwrap();
     };
-    let adopt = || desk.run("adopt --endpoints 127.0.60.11:2379 -o adopted.yaml --force", 0);
+    let adopt = || {
+        desk.run(&format!("adopt --endpoints {} -o adopted.yaml --force", desk.client_url(0)), 0)
+    };
     adopt();
     for (file, edited) in
         [("adopted.yaml", "edited.yaml"), ("sandbox/topology.yaml", "sandbox/edited.yaml")]
@@ -151,7 +146,7 @@ fn a_new_users_edit_of_a_setting_is_a_change() {
 #[test]
 fn a_reader_is_told_what_it_may_not_read() {
     for program in Program::all() {
-        let (mut servers, desk) = (Servers::start(&program, 1, None, &[]), desk(&program));
+        let (mut servers, desk) = (Servers::start(&program, 1, None, &[]), Desk::new(&program));
         let adopt = format!("adopt --endpoints {}", servers.client_url(1));
         desk.run(&format!("{adopt} -o synced.yaml"), 0);
         servers.enable_users();

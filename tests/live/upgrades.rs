@@ -7,25 +7,18 @@ use std::process::Command;
 use serde_yaml::Value;
 use support::{PASSWORD, Program};
 
-use crate::commands::Desk;
+use crate::desk::Desk;
 
 const FILE: &str = "sandbox/topology.yaml";
 
 /// A sandbox of three members.
 struct Sandbox {
     desk: Desk,
-    network: String,
 }
 
 impl Sandbox {
-    fn up(etcd: &Program, network: u8) -> Self {
-        let desk = Desk { folder: tempfile::tempdir().unwrap(), etcd: etcd.path("etcd") };
-        let network = format!("127.0.{network}");
-        desk.run(
-            &format!("sandbox up --first-address {network}.11 --etcd {}", desk.etcd.display()),
-            0,
-        );
-        Self { desk, network }
+    fn up(etcd: &Program) -> Self {
+        Self { desk: Desk::with_sandbox(etcd) }
     }
 
     fn edit(&self, change: impl FnOnce(&mut Value)) {
@@ -69,7 +62,7 @@ impl Sandbox {
     fn etcdctl(&self, api: &str, member: usize, line: &str) -> String {
         let mut etcdctl = Command::new(self.desk.etcd.with_file_name("etcdctl"));
         etcdctl.env("ETCDCTL_API", api).arg("--endpoints");
-        etcdctl.arg(format!("http://{}.{}:2379", self.network, 11 + member));
+        etcdctl.arg(self.desk.client_url(member));
         let ran = etcdctl.args(line.split(' ')).output().unwrap();
         assert!(ran.status.success(), "{line}: {ran:?}");
         String::from_utf8(ran.stdout).unwrap()
@@ -80,7 +73,7 @@ impl Sandbox {
 #[ignore = "upgrades: needs 3.5.16, a later 3.5, and 3.6"]
 fn a_cluster_that_grew_under_3_5_16_reaches_3_6() {
     let [old, patched, new] = ["3.5.16", "3.5.", "3.6."].map(Program::release);
-    let sandbox = Sandbox::up(&old, 61);
+    let sandbox = Sandbox::up(&old);
     sandbox.set("ETCD_SNAPSHOT_COUNT", "10");
     sandbox.apply("--restart all", 0);
     sandbox.apply("--replace infra1 --replace infra2", 0);
@@ -97,9 +90,9 @@ fn a_cluster_that_grew_under_3_5_16_reaches_3_6() {
 
 /// etcd 3.5.16 leaves the lost members in the database when it is rescued with `--force-new-cluster`.
 /// In this sandbox, `infra1` lists such a member, because it was upgraded by hand. It has this `--snapshot-count`.
-fn with_removed_member_back(network: u8, snapshot_count: u32) -> Sandbox {
+fn with_removed_member_back(snapshot_count: u32) -> Sandbox {
     let [old, new] = ["3.5.16", "3.6."].map(Program::release);
-    let sandbox = Sandbox::up(&old, network);
+    let sandbox = Sandbox::up(&old);
     sandbox.set("ETCD_SNAPSHOT_COUNT", "10");
     sandbox.apply("--restart all", 0);
     let write = || (0..15).for_each(|_| drop(sandbox.etcdctl("3", 0, "put key value")));
@@ -114,7 +107,7 @@ fn with_removed_member_back(network: u8, snapshot_count: u32) -> Sandbox {
         r#"cd sandbox/members; kill -KILL $(cat */*/etcd.pid); sleep 1; rm -r infra1 infra2; cd infra0/*
         urls="--listen-peer-urls http://{0}.11:2380 --listen-client-urls http://{0}.11:2379 --advertise-client-urls http://{0}.11:2379"
         "$0" --name infra0 --data-dir "$PWD/data" --snapshot-count 10 --force-new-cluster $urls >>etcd.log 2>&1 & echo $! >etcd.pid"#,
-        sandbox.network
+        sandbox.desk.network
     );
     let mut rescue = Command::new("sh");
     rescue.args(["-c", &script]).arg(old.path("etcd")).current_dir(sandbox.desk.folder.path());
@@ -145,7 +138,7 @@ fn with_removed_member_back(network: u8, snapshot_count: u32) -> Sandbox {
 #[test]
 #[ignore = "mixed: needs 3.5.16, a later 3.5, and 3.6"]
 fn removed_members_do_not_come_back_with_3_6() {
-    let sandbox = with_removed_member_back(66, 100_000);
+    let sandbox = with_removed_member_back(100_000);
     for etcd in ["3.5.16", "3.5.", "3.6."].map(Program::release) {
         sandbox.choose(&etcd);
         sandbox.finish(&etcd);
@@ -156,7 +149,7 @@ fn removed_members_do_not_come_back_with_3_6() {
 #[test]
 #[ignore = "upgrades: needs 3.5.16 and 3.6"]
 fn a_member_that_keeps_a_removed_one_is_replaced() {
-    let (sandbox, old) = (with_removed_member_back(68, 10), Program::release("3.5.16"));
+    let (sandbox, old) = (with_removed_member_back(10), Program::release("3.5.16"));
     sandbox.choose(&old);
     let told = sandbox.apply("", 3);
     assert!(
@@ -180,7 +173,7 @@ fn a_member_that_keeps_a_removed_one_is_replaced() {
 #[ignore = "upgrades: needs 3.4 to 3.7"]
 fn each_upgrade_goes_back_and_then_forward() {
     let all = ["3.4.", "3.5.", "3.6.", "3.7."].map(Program::release);
-    let sandbox = Sandbox::up(&all[0], 62);
+    let sandbox = Sandbox::up(&all[0]);
     sandbox.etcdctl("3", 0, "put key value");
     for pair in all.windows(2) {
         let [old, new] = pair else { unreachable!() };
@@ -203,7 +196,7 @@ fn each_upgrade_goes_back_and_then_forward() {
 #[ignore = "upgrades: needs 3.5 to 3.7"]
 fn each_downgrade_is_called_off_and_then_finished() {
     let all = ["3.7.", "3.6.", "3.5."].map(Program::release);
-    let sandbox = Sandbox::up(&all[0], 67);
+    let sandbox = Sandbox::up(&all[0]);
     sandbox.etcdctl("3", 0, "put key value");
     for pair in all.windows(2) {
         let [new, old] = pair else { unreachable!() };
@@ -227,7 +220,7 @@ fn each_downgrade_is_called_off_and_then_finished() {
 #[ignore = "upgrades: needs 3.5 and 3.6"]
 fn a_cluster_that_is_lost_during_its_downgrade_is_recovered_with_3_5() {
     let [new, old] = ["3.6.", "3.5."].map(Program::release);
-    let sandbox = Sandbox::up(&new, 69);
+    let sandbox = Sandbox::up(&new);
     sandbox.etcdctl("3", 0, "put key value");
     sandbox.choose(&old);
     sandbox.apply("--downgrade --until 1", 0);
@@ -250,7 +243,7 @@ fn a_cluster_that_is_lost_during_its_downgrade_is_recovered_with_3_5() {
 #[ignore = "upgrades: needs 3.5 and 3.6"]
 fn v2_keys_are_refused_until_they_are_deleted() {
     let [old, new] = ["3.5.", "3.6."].map(Program::release);
-    let sandbox = Sandbox::up(&old, 63);
+    let sandbox = Sandbox::up(&old);
     let serve_v2 = |value| {
         sandbox.choose(&old);
         sandbox.set("ETCD_ENABLE_V2", value);
@@ -273,7 +266,7 @@ fn v2_keys_are_refused_until_they_are_deleted() {
 #[ignore = "upgrades: needs 3.4 and 3.5"]
 fn authentication_is_seen_and_survives_the_way_to_3_5() {
     let [old, new] = ["3.4.", "3.5."].map(Program::release);
-    let sandbox = Sandbox::up(&old, 64);
+    let sandbox = Sandbox::up(&old);
     sandbox.choose(&new);
     let told = sandbox.desk.run(&format!("plan -f {FILE}"), 0);
     assert!(told.contains("W0371") && !told.contains("rolling upgrade"), "{told}");
@@ -294,7 +287,7 @@ fn authentication_is_seen_and_survives_the_way_to_3_5() {
 #[ignore = "upgrades: needs 3.6 and 3.7, and minutes"]
 fn a_snapshot_count_out_of_reach_stops_nobody() {
     let [old, new] = ["3.6.", "3.7."].map(Program::release);
-    let sandbox = Sandbox::up(&old, 65);
+    let sandbox = Sandbox::up(&old);
     let restart_with = |count| {
         sandbox.choose(&old);
         sandbox.set("ETCD_SNAPSHOT_COUNT", count);

@@ -13,6 +13,7 @@
 pub mod advice;
 pub mod bed;
 mod certificates;
+mod network;
 mod openssl;
 mod program;
 mod relay;
@@ -22,6 +23,7 @@ mod slow_link;
 pub mod writers;
 
 pub use certificates::Tls;
+pub use network::Network;
 pub use openssl::{Order, Pki};
 pub use program::Program;
 pub use relay::{Fault, Relay, Request};

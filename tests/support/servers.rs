@@ -2,16 +2,14 @@
 
 use std::env::{self, consts::ARCH};
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::{Program, Tls};
+use crate::{Network, Program, Tls};
 
 /// The password of every user.
 pub const PASSWORD: &str = "pLaNtEd-sEcReT";
@@ -27,9 +25,7 @@ pub struct Servers {
     /// The port in the peer URLs. Members listen on 2380, so any other needs a relay.
     pub(crate) peer_port: u16,
     pub(crate) peer_scheme: &'static str,
-    network: String,
-    /// Reserves the subnet for this cluster.
-    _claim: TcpListener,
+    network: Network,
     folder: TempDir,
     tls: Option<Tls>,
     flags: Vec<String>,
@@ -65,7 +61,7 @@ impl Servers {
         tls: Option<Tls>,
         flags: &[&str],
     ) -> Self {
-        let (network, claim) = free_network();
+        let network = Network::free();
         let folder = tempfile::tempdir_in(parent).unwrap();
         if let Some(tls) = tls {
             tls.write(folder.path(), (1..10).map(|i| format!("{network}.{i}")).collect());
@@ -75,7 +71,6 @@ impl Servers {
             peer_scheme: "http",
             program: program.clone(),
             network,
-            _claim: claim,
             folder,
             tls,
             flags: flags.iter().map(ToString::to_string).collect(),
@@ -267,21 +262,5 @@ impl Servers {
 impl Drop for Servers {
     fn drop(&mut self) {
         (1..=self.processes.len()).for_each(|i| self.kill(i));
-    }
-}
-
-/// A subnet of 127.0.0.0/8 that no other test uses, even in another process. A test reserves it by listening
-/// on port 2381 of its last address.
-fn free_network() -> (String, TcpListener) {
-    static NEXT: AtomicU8 = AtomicU8::new(0);
-    loop {
-        let network = format!(
-            "127.{}.{}",
-            64 + std::process::id() % 128,
-            NEXT.fetch_add(1, Ordering::Relaxed)
-        );
-        if let Ok(claim) = TcpListener::bind(format!("{network}.254:2381")) {
-            return (network, claim);
-        }
     }
 }
