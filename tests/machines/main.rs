@@ -82,9 +82,9 @@ const STORIES: &[Story] = &[
         by_default: &[COMPOSE],
         by_name: &[KUBESPRAY_DOCKER, PODMAN_UNIT],
     },
-    Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), by_default: &[], by_name: &[DEBIAN] },
     Story { name: "everything", run: hardened::run, by_default: &[HARDENED], by_name: &[] },
-    Story { name: "logins", run: |_| logins::run(), by_default: &[HARDENED], by_name: &[] },
+    Story { name: "logins", run: |_| logins::run(), by_default: &[], by_name: &[HARDENED] },
     Story {
         name: "supervisors",
         run: |_| tasks(stories::ALL.len()),
@@ -97,7 +97,7 @@ const STORIES: &[Story] = &[
         by_default: &[DEBIAN],
         by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
     },
-    Story { name: "power-cuts", run: power_cuts::story, by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "power-cuts", run: power_cuts::story, by_default: &[], by_name: &[DEBIAN] },
     Story {
         name: "durability",
         run: durability::story,
@@ -118,7 +118,7 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[COMPOSE],
     },
-    Story { name: "laws", run: laws::story, by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "laws", run: laws::story, by_default: &[], by_name: &[DEBIAN] },
     Story {
         name: "hard-recoveries",
         run: hard_recoveries::story,
@@ -146,8 +146,8 @@ const STORIES: &[Story] = &[
     Story {
         name: "lifecycle",
         run: lifecycle::run,
-        by_default: &[STATIC_PODS, CONFIG_FILE],
-        by_name: &[KUBESPRAY, DEBIAN, HARD_WAY, RPM, AUTOBASE],
+        by_default: &[STATIC_PODS],
+        by_name: &[CONFIG_FILE, KUBESPRAY, DEBIAN, HARD_WAY, RPM, AUTOBASE],
     },
     Story {
         name: "certificates",
@@ -249,8 +249,8 @@ const STORIES: &[Story] = &[
     Story {
         name: "settings",
         run: settings::run,
-        by_default: &[AUTOBASE],
-        by_name: &[HARD_WAY, CONFIG_FILE, STATIC_PODS],
+        by_default: &[],
+        by_name: &[AUTOBASE, HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
     Story {
         name: "return",
@@ -270,7 +270,7 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[COMPOSE],
     },
-    Story { name: "unusual-hosts", run: unusual_hosts::run, by_default: &[DEBIAN], by_name: &[] },
+    Story { name: "unusual-hosts", run: unusual_hosts::run, by_default: &[], by_name: &[DEBIAN] },
     Story { name: "ansible", run: ansible::run, by_default: &[], by_name: &[KUBESPRAY] },
 ];
 
