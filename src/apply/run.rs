@@ -20,7 +20,7 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Disturbance;
-use crate::cluster::op::{AlarmKind, Channel, Op};
+use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::recording::Recording;
 use crate::plan::document::Document;
 use crate::plan::progress::done::is_under_way;
@@ -335,7 +335,28 @@ impl<'p> Run<'p> {
 /// Whether an action that was accepted is sent again if its effect does not show. Raft may drop a change that etcd
 /// has accepted, and leadership may move back before the next observation. A script that has succeeded is not repeated.
 const fn is_resent(op: Op<'_>) -> bool {
-    matches!(op.channel(), Channel::Membership) || op.controls_downgrade()
+    match op {
+        Op::AddLearner { .. }
+        | Op::Promote
+        | Op::MoveLeader { .. }
+        | Op::UpdatePeerUrls { .. }
+        | Op::Remove
+        | Op::EnableDowngrade { .. }
+        | Op::CancelDowngrade => true,
+        Op::Start { .. }
+        | Op::Stop { .. }
+        | Op::Restart { .. }
+        | Op::Reboot { .. }
+        | Op::MoveData { .. }
+        | Op::Wipe { .. }
+        | Op::PutAside { .. }
+        | Op::Restore { .. }
+        | Op::ForceNewCluster { .. }
+        | Op::Backup { .. }
+        | Op::Compact { .. }
+        | Op::Defragment { .. }
+        | Op::Disarm { .. } => false,
+    }
 }
 
 /// An observation without evidence, which only the model's rules can judge.
