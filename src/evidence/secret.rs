@@ -7,6 +7,7 @@
 //! its user and password when it is parsed (`text::without_userinfo`), and a follow-up command line omits the
 //! password (`cli/args/follow_up.rs`).
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -87,8 +88,10 @@ pub(crate) fn hidden_in(line: &str, secrets: &[String]) -> String {
 
 /// Very short values are skipped, because they would match in almost every line.
 fn without<'a>(line: &str, secrets: impl Iterator<Item = &'a String>) -> String {
-    let secrets = secrets.filter(|secret| secret.len() >= 4);
-    secrets.fold(line.to_owned(), |line, secret| line.replace(secret, WITHHELD))
+    let mut secrets: Vec<_> = secrets.filter(|secret| secret.len() >= 4).collect();
+    // One secret may be a part of another.
+    secrets.sort_by_key(|secret| Reverse(secret.len()));
+    secrets.iter().fold(line.to_owned(), |line, secret| line.replace(*secret, WITHHELD))
 }
 
 /// The secret values that were removed from a topology, by member.
@@ -184,11 +187,12 @@ mod tests {
     fn a_value_goes_to_its_member_and_nowhere_else() {
         let mut topology: Topology = "m1".parse().unwrap();
         topology.members[0].host.env.insert("S3_PASSWORD".into(), "hunter2".into());
+        topology.members[0].host.env.insert("S4_PASSWORD".into(), "hunter2-prod".into());
         let whole = topology.clone();
         let secrets = Secrets::withhold(&mut topology);
         assert_eq!(first_withheld(&topology), Some("S3_PASSWORD"));
         assert_eq!(secrets.reveal_all(&topology), whole);
-        assert_eq!(secrets.hide(&"bad value hunter2".into()).as_str(), "bad value (withheld)");
+        assert_eq!(secrets.hide(&"hunter2 hunter2-prod".into()).as_str(), "(withheld) (withheld)");
     }
 
     #[test]
