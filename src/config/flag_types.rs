@@ -192,7 +192,12 @@ pub(super) fn boolean(value: &str) -> Option<bool> {
 /// Parses like Go's `strconv.ParseInt` with base 0, for which a leading zero means octal.
 pub(super) fn number(value: &str) -> Option<i128> {
     let sign = if value.starts_with('-') { -1 } else { 1 };
-    let digits = value.strip_prefix(['-', '+']).unwrap_or(value).replace('_', "").to_lowercase();
+    let digits = value.strip_prefix(['-', '+']).unwrap_or(value);
+    // Go allows `_` only between digits, and no second sign.
+    if digits.split('_').any(str::is_empty) || digits.contains('+') {
+        return None;
+    }
+    let digits = digits.replace('_', "").to_lowercase();
     let (digits, radix) = match digits.split_at_checked(2) {
         Some(("0x", rest)) => (rest, 16),
         Some(("0o", rest)) => (rest, 8),

@@ -91,6 +91,7 @@ mod tests {
         for (flag, right, wrong) in [
             ("quota-backend-bytes", "-1", "8GB"),
             ("snapshot-count", "0x10", "-1"),
+            ("snapshot-count", "10_000", "10_"),
             ("pre-vote", "T", "yes"),
             ("log-level", "warn", "warning"),
             ("tls-min-version", "TLS1.2", "1.2"),

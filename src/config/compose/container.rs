@@ -129,8 +129,12 @@ fn engine_name(project: &str, key: String, declared: &Value) -> String {
     })
 }
 
-/// The host's ports in `[ADDRESS:]HOST:CONTAINER`. `None`: the engine picks one.
+/// The host's TCP ports in `[ADDRESS:]HOST:CONTAINER`. `None`: the engine picks one.
 fn published(item: &Value) -> Option<RangeInclusive<u16>> {
+    let is_udp = item.as_str().is_some_and(|short| short.ends_with("/udp"));
+    if is_udp || text_of(item, "protocol").is_some_and(|protocol| protocol != "tcp") {
+        return None;
+    }
     let ports = match item.as_str() {
         Some(short) => short.rsplit(':').nth(1)?.to_owned(),
         None => text_of(item, "published")?,

@@ -222,7 +222,7 @@ volumes: {data: , wal: {external: true}, other: }
 secrets: {key: {file: k}}
 ";
     let lines = "volumes: [./old:/d, ../tls:/t:ro, /x]\nsecrets: [key]\ndepends_on: [other]\nenv_file: e\n\
-                 ports: [1, '127.0.0.1:2379-2380:2379-2380', {target: 2, published: '9'}]\ncommand: etcd --name $N";
+                 ports: [1, 7:7/udp, '127.0.0.1:2379-2380:2379-2380', {target: 2, published: '9'}]\ncommand: etcd --name $N";
     let host = Host::with_compose(lines)
         .and(OVERRIDE, overriding)
         .and(ENV, "A='$x: #'")
