@@ -2,6 +2,7 @@
 
 pub mod action;
 pub(crate) mod aside;
+pub(crate) mod learner_in_sync;
 pub mod member;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod model;

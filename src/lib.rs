@@ -98,6 +98,7 @@
 //! | | Which live member is an entry of the file? | `plan/diff/pair.rs` |
 //! | | Is a member moved, or replaced? | `plan/diff/move_or_replace.rs` |
 //! | | Which steps does a change need, and in which order? | `plan/order/recipe.rs`, `plan/order.rs` |
+//! | | When is a learner in sync? | `cluster/learner_in_sync.rs` |
 //! | | Which voter leads next? | `safety/next_leader.rs` |
 //! | | When are hashes compared, and data copied ahead? | `plan/preparation.rs` |
 //! | | When is a member that does not answer dead? | `etcd/interpret/health.rs`, `etcd/traffic.rs` |

@@ -19,6 +19,7 @@ use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
+use crate::cluster::learner_in_sync::health_within;
 use crate::cluster::member::{ClusterId, Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -66,9 +67,7 @@ impl ClusterModel {
     /// Builds the model from an observation, using `name` to name each member.
     pub fn observed(live: &Observation, max_lag: u64, name: impl Fn(&LiveMember) -> Name) -> Self {
         let member = |old: &LiveMember| {
-            let is_behind = old.role == Role::Learner && old.lag.is_some_and(|lag| lag > max_lag);
-            let is_behind = is_behind && old.health == Health::Healthy;
-            let health = if is_behind { Health::Behind } else { old.health };
+            let health = health_within(max_lag, old);
             let (role, version) = (old.role, old.version);
             let listed = Member::added(old.peer_urls.clone());
             (name(old), Member { role, health, version, settled: true, ..listed })

@@ -40,7 +40,7 @@ pub(crate) struct Prepared {
     has_shortened_log: bool,
     verified: VerifiedFor,
     /// `--no-verify`.
-    skips_hashes: bool,
+    pub(super) skips_hashes: bool,
     /// The members whose hash has matched another member's when they were last compared.
     pub(crate) hashed: BTreeSet<MemberId>,
 }
@@ -90,12 +90,6 @@ impl Prepared {
         )
         .detail(hashes.obstacle(live))
         .help("to continue without that check: `--no-verify`"))
-    }
-
-    /// Whether a member's data is renamed although the plan wipes it: it was to be compared first, and gave no hash.
-    pub(crate) fn keeps_data_of(&self, plan: &Plan, member: MemberId) -> bool {
-        let was_alive = plan.base.member(member).is_some_and(|member| member.health.may_run());
-        was_alive && !self.skips_hashes && !self.hashed.contains(&member)
     }
 
     /// A preparation counts as done once it has begun: if it fails, the run ends.

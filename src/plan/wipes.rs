@@ -1,13 +1,14 @@
-//! What the step `wipe` does with the data of a member that does not answer.
+//! Whether the step `wipe` deletes a member's data, or renames it because its hash has matched no other member's.
 //!
-//! Such data cannot be compared, and a typo in the settings is enough to silence a member. So `apply` renames the data
-//! where it can, and warns before the confirmation where it cannot.
+//! The data of a member that does not answer cannot be compared, and a typo in the settings is enough to silence a member.
+//! So `apply` renames such data where it can, and warns before the confirmation where it cannot.
 
 use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::Plan;
+use crate::plan::preparation::Prepared;
 
 /// Why data is deleted although it was not compared.
 #[derive(Clone, Copy, Debug, strum::Display)]
@@ -25,6 +26,14 @@ impl CannotKeep {
         let message =
             format!("{member} does not answer, so its data is deleted without a comparison");
         Finding::warning("W0340", message).detail(self)
+    }
+}
+
+impl Prepared {
+    /// Whether a member's data is renamed although the plan wipes it: it was to be compared first, and gave no hash.
+    pub(crate) fn keeps_data_of(&self, plan: &Plan, member: MemberId) -> bool {
+        let was_alive = plan.base.member(member).is_some_and(|member| member.health.may_run());
+        was_alive && !self.skips_hashes && !self.hashed.contains(&member)
     }
 }
 

@@ -9,6 +9,7 @@ use super::{ClusterView, names};
 use crate::base::amount::TimeSpan;
 use crate::base::text::Text;
 use crate::base::url::Url;
+use crate::cluster::learner_in_sync::etcd_would_promote;
 use crate::cluster::member::{Health, MemberId};
 use crate::etcd::endpoint_error::{EndpointError, Presence};
 use crate::etcd::metrics::{Metrics, NO_LEADER};
@@ -37,9 +38,10 @@ impl ClusterView<'_> {
     /// condition.
     fn follows_closely(&self, learner: &PbMember) -> bool {
         let id = MemberId(learner.id);
-        // `readyPercentThreshold` in etcd's `server.go`. A topology file may ask for more.
-        let is_in_sync =
-            self.raft_index().zip(self.lag(id)).is_some_and(|(all, lag)| lag <= all / 10);
+        let is_in_sync = self
+            .raft_index()
+            .zip(self.lag(id))
+            .is_some_and(|(all, lag)| etcd_would_promote(lag, all));
         self.leader.is_some()
             && is_in_sync
             && self.is_connected(learner)
