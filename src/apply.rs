@@ -2,20 +2,20 @@
 //!
 //! | phase | file | decides |
 //! |---|---|---|
-//! | before the first step | `preflight.rs` | whether the plan may begin |
-//! | the run | `environment.rs`, `run/` | which action comes next, and how long to wait |
+//! | before the first step | `before_first_step.rs` | whether the plan may begin |
+//! | the run | `run_loop.rs`, `run/` | which action comes next, and how long to wait |
 //! | around each action | `session/` | the lock, the intent, the evidence, the preparations and the hooks |
 //! | after the last step | `ending.rs` | what is checked, and the exit code |
 //!
 //! None of them does I/O of its own: they reach the world through `backend.rs`.
 
+pub(crate) mod before_first_step;
 pub(crate) mod ending;
-pub(crate) mod environment;
-pub(crate) mod expectation;
+pub(crate) mod expected_change_id;
 pub mod live;
 pub(crate) mod operator;
-pub(crate) mod preflight;
 pub(crate) mod run;
+pub(crate) mod run_loop;
 pub(crate) mod sandbox;
 pub(crate) mod session;
 

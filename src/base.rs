@@ -1,7 +1,7 @@
 //! Values that all other folders use, and how they are read and written.
 
 pub mod amount;
-pub(crate) mod exit;
+pub(crate) mod exit_code;
 pub mod finding;
 pub(crate) mod help;
 pub mod json;

@@ -3,7 +3,6 @@
 //! Every command is a function `run(args, console) -> Result<Exit, Vec<Finding>>`. What it returns as
 //! an error is printed, and decides the exit code.
 
-mod advice;
 mod apply;
 mod args;
 mod backup;
@@ -16,7 +15,8 @@ mod file;
 mod fleet;
 mod hosts;
 mod journals;
-mod live;
+mod local_help;
+mod observe_and_adopt;
 mod output;
 mod plan;
 mod progress;
@@ -41,7 +41,7 @@ use crate::evidence::recording::Recording;
 use crate::plan as plans;
 use crate::topology::schema::file_schema;
 
-use crate::base::exit::Exit;
+use crate::base::exit_code::Exit;
 use args::{Cli, Command, Schema};
 use console::Console;
 
@@ -49,7 +49,7 @@ use console::Console;
 pub fn main() -> ExitCode {
     // Installed completion scripts of the first release ask the program on every TAB.
     clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
-    let mut console = Console::new(advice::complete);
+    let mut console = Console::new(local_help::complete);
     let ended = match Cli::try_parse() {
         Ok(cli) => {
             console::use_colour(cli.color);
@@ -82,8 +82,8 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
         Command::Validate(args) => validate::run(args, console),
         Command::Status(args) => status::run(args, console),
         Command::Doctor(args) => doctor::run(args, console),
-        Command::Observe(args) => live::observe(args, console),
-        Command::Adopt(args) => live::adopt(args, console),
+        Command::Observe(args) => observe_and_adopt::observe(args, console),
+        Command::Adopt(args) => observe_and_adopt::adopt(args, console),
         Command::Backup(args) => backup::run(args, console),
         Command::Recover(args) => recover::run(args, console),
         Command::Inspect(args) => recover::inspect_disk(args, console),

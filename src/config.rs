@@ -12,7 +12,7 @@ mod disk_overlay;
 mod flag_types;
 mod flags;
 mod host_files;
-mod mistakes;
+mod mistyped_settings;
 mod pod;
 mod program_names;
 mod removed_flags;
@@ -24,7 +24,7 @@ mod text;
 #[cfg(test)]
 mod fixture;
 #[cfg(test)]
-mod laws;
+mod property_tests;
 
 use std::collections::BTreeMap;
 
@@ -37,15 +37,15 @@ pub(crate) use container::existing::ContainerCommand;
 pub(crate) use container::{ContainerSpec, Engine, Volume};
 pub(crate) use flags::of_process;
 pub(crate) use host_files::{File, FileEdit, Files};
-pub(crate) use mistakes::Mistake;
+pub(crate) use mistyped_settings::Mistake;
 pub(crate) use pod::Pod;
 pub(crate) use pod::mount::Mount;
 pub(crate) use program_names::is_etcd;
 pub(crate) use removed_flags::Removed;
 pub(crate) use setting_name::Key;
 pub(crate) use setting_syntax::{Place, Syntax};
+pub(crate) use systemd::hardening::{Credential, Sandbox};
 pub(crate) use systemd::manager::Manager;
-pub(crate) use systemd::sandbox::{Credential, Sandbox};
 pub(crate) use systemd::service::Service;
 
 /// The maximum number of changes for one write. Each change removes at most one definition of the setting.

@@ -4,15 +4,15 @@
 //! Each gives the measured number, the limit with its source, and the next command.
 
 mod cpu;
-mod disk;
+mod differing_settings;
 mod elections;
-mod links;
 mod load;
 pub(crate) mod outage;
 mod process;
 mod retention;
-mod settings;
-mod space;
+mod slow_disk;
+mod slow_links;
+mod what_fills_the_database;
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -22,21 +22,21 @@ use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 
-pub(crate) use disk::DiskOperation;
-pub(crate) use links::links;
 pub(crate) use load::{read_limit, read_severity};
 pub(crate) use process::unserved_connections;
+pub(crate) use slow_disk::DiskOperation;
+pub(crate) use slow_links::links;
 
 /// The findings, the worst first. A cause comes before its symptoms.
 pub fn diagnose(seen: &Examination) -> Vec<Finding> {
     let mut findings = cpu::findings(seen);
-    findings.extend(disk::findings(seen));
-    findings.extend(links::slow_links(seen));
+    findings.extend(slow_disk::findings(seen));
+    findings.extend(slow_links::slow_links(seen));
     findings.extend(process::findings(seen));
-    findings.extend(settings::findings(seen));
+    findings.extend(differing_settings::findings(seen));
     findings.extend(elections::frequent_elections(seen));
     findings.extend(load::findings(seen));
-    findings.extend(space::findings(seen));
+    findings.extend(what_fills_the_database::findings(seen));
     findings.extend(missing_metrics(seen));
     findings.sort_by_key(|finding| Reverse(finding.severity));
     findings

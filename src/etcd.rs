@@ -22,15 +22,15 @@ pub(crate) mod keys;
 pub(crate) mod lock;
 mod login;
 mod maintenance;
-mod membership;
+mod membership_calls;
 mod metrics;
 mod network;
 mod observe;
+mod peer_traffic;
 mod silence;
 mod snapshot_room;
 mod timeouts;
 mod tls;
-mod traffic;
 mod upgrade;
 mod v2_keys;
 
@@ -52,9 +52,9 @@ use connection_settings::is_https;
 use login::Login;
 use metrics::Metrics;
 use network::Network;
+use peer_traffic::Traffic;
 use silence::SilentPorts;
 use timeouts::Patience;
-use traffic::Traffic;
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;

@@ -1,7 +1,7 @@
 //! What the project's own tests need of the engine. This is no part of any release, and changes without notice.
 
-pub use crate::apply::environment::{Environment, run_plan};
 pub use crate::apply::run::{Observed, Run};
+pub use crate::apply::run_loop::{Environment, run_plan};
 pub use crate::diagnosis::diagnose;
 pub use crate::diagnosis::outage::{HostEvidence, host_problems};
 pub use crate::evidence::comparison::Comparison;
@@ -23,18 +23,18 @@ pub use crate::report::plan::of_plan as report_of_plan;
 pub use crate::topology::schema::file_schema;
 
 // The boundary, and the phases of the commands above it.
-pub use crate::apply::ending::{Ending, Outcome, Shortfall, end_without_run};
-pub use crate::apply::environment::Readiness;
-pub use crate::apply::expectation::check_is_expected;
-pub use crate::apply::preflight::{
+pub use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
+pub use crate::apply::ending::{Ending, Outcome, Shortfall, end_without_run};
+pub use crate::apply::expected_change_id::check_is_expected;
+pub use crate::apply::run_loop::Readiness;
 pub use crate::apply::session::aftermath::Aftermath;
 pub use crate::apply::session::{RunEnd, SessionFlags, run_session};
 pub use crate::backend::{
     Backend, Call, Clock, Etcd, Hosts, JournalLine, Keys, Lease, OnCopy, Say,
 };
-pub use crate::base::exit::Exit;
+pub use crate::base::exit_code::Exit;
 pub use crate::etcd::lock::LockAttempt;
 pub use crate::evidence::intent::LAST_APPLY_KEY;
 pub use crate::gather::look::look;
@@ -57,6 +57,6 @@ pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
 pub use crate::gather::status::status_findings;
-pub use crate::machines::disks::{Inspected, check_before_start, check_owner};
+pub use crate::machines::data_owner::{Inspected, check_before_start, check_owner};
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
 pub use crate::plan::preflight::review_findings;

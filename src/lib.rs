@@ -52,10 +52,10 @@
 //!
 //! | law | where |
 //! |---|---|
-//! | The cluster and the host are the ones that the file means. | `plan/target.rs`, `machines/disks.rs` |
+//! | The cluster and the host are the ones that the file means. | `plan/cluster_identity.rs`, `machines/data_owner.rs` |
 //! | A plan acts only on what it has found or left. | `plan/progress/stale/` |
 //! | Missing evidence is not good news. | `plan/divergence.rs`, `plan/preparation.rs` |
-//! | What can be known is checked before a member stops. | `apply/preflight.rs`, `Machines::prepare_restore` |
+//! | What can be known is checked before a member stops. | `apply/before_first_step.rs`, `Machines::prepare_restore` |
 //! | A surprise stops the run. | `plan/progress/stale/health.rs` |
 //! | No guard blocks its own remedy. | the tests follow each help |
 //! | The plan is the whole truth. | `apply/run.rs` sends only its steps, and `plan/hooks.rs` places the hooks |
@@ -92,53 +92,53 @@
 //! | topic | question | where |
 //! |---|---|---|
 //! | files | How are files merged, and their paths rewritten? | `topology/extends.rs`, `topology/paths.rs` |
-//! | | Which files does a command take, and are two for one cluster? | `cli/fleet.rs`, `plan/duplicates.rs` |
+//! | | Which files does a command take, and are two for one cluster? | `cli/fleet.rs`, `plan/duplicate_files.rs` |
 //! | planning | How does evidence get into a plan? | `gather.rs` collects it, `plan/make.rs` uses it |
-//! | | Is this the cluster that the file means? | `plan/target.rs` |
+//! | | Is this the cluster that the file means? | `plan/cluster_identity.rs` |
 //! | | Which live member is an entry of the file? | `plan/diff/pair.rs` |
 //! | | Is a member moved, or replaced? | `plan/diff/move_or_replace.rs` |
-//! | | Which steps does a change need, and in which order? | `plan/order/recipe.rs`, `plan/order.rs` |
+//! | | Which steps does a change need, and in which order? | `plan/order/steps_of_a_change.rs`, `plan/order.rs` |
 //! | | When is a learner in sync? | `cluster/learner_in_sync.rs` |
 //! | | Which voter leads next? | `safety/next_leader.rs` |
 //! | | When are hashes compared, and data copied ahead? | `plan/preparation.rs` |
-//! | | When is a member that does not answer dead? | `etcd/interpret/health.rs`, `etcd/traffic.rs` |
+//! | | When is a member that does not answer dead? | `etcd/interpret/member_health.rs`, `etcd/peer_traffic.rs` |
 //! | | When is a member given another health than it has? | `plan/assumed_health.rs` |
-//! | | What does a `changeID` cover? | `plan/change_id.rs`; `apply/expectation.rs` checks it |
+//! | | What does a `changeID` cover? | `plan/change_id.rs`; `apply/expected_change_id.rs` checks it |
 //! | | Which members restart for their settings? | `plan/host_settings/sync.rs`, `plan/host_settings/recorded.rs` |
 //! | safety | How many voters may fail during a step? | `safety/quorum.rs` |
 //! | | What does a defragmentation do to the quorum? | `safety/defragmentation.rs` |
-//! | | Does the database fit each quota, and is unseen data kept? | `plan/quotas.rs`, `plan/wipes.rs` |
+//! | | Does the database fit each quota, and is unseen data kept? | `plan/quotas.rs`, `plan/wipe_or_keep_data.rs` |
 //! | | Which certificates block a restart? | `safety/certificates.rs` |
 //! | | Which bugs of etcd are known, and which flags are gone? | `safety/known_bugs.rs`, `config/removed_flags.rs` |
 //! | progress | Is a step done? | `plan/progress/done.rs` |
 //! | | What makes a plan stale? | `plan/progress/stale/` |
-//! | | How does the same command continue an apply? | `plan/progress/resume.rs` |
+//! | | How does the same command continue an apply? | `plan/progress/interrupted_or_new_plan.rs` |
 //! | | How is an interrupted move recognized? | `plan/progress/interrupted_move.rs` |
-//! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/waiting.rs` |
-//! | | What does it do around a step, and in which order? | `apply/session/chores.rs` |
-//! | | When does a run take the lock? | `apply/session/lock.rs` |
+//! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/how_long_to_wait.rs` |
+//! | | What does it do around a step, and in which order? | `apply/session/around_each_step.rs` |
+//! | | When does a run take the lock? | `apply/session/when_to_lock.rs` |
 //! | | Which hook runs when, also after a failure? | `plan/hooks.rs`, `apply/session/hooks.rs` |
 //! | | How is a host rebooted, and only once? | `plan/reboots.rs`, `apply/session/reboot.rs` |
-//! | | What does a run record in the cluster? | `apply/session/record.rs`, `backend/keys/` |
+//! | | What does a run record in the cluster? | `apply/session/last_apply_record.rs`, `backend/keys/` |
 //! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `etcd/silence.rs`, `apply/session/deadline.rs` |
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
-//! | | Which survivor does it pick? | `plan/recovery/survivor.rs` |
+//! | | Which survivor does it pick? | `plan/recovery/choose_survivor.rs` |
 //! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |
-//! | hosts | Will etcd run on this host? | `plan/obstacles.rs` |
-//! | | Why is a member down, and what is the remedy? | `diagnosis/outage/fault.rs`, `diagnosis/outage/incident.rs` |
+//! | hosts | Will etcd run on this host? | `plan/start_obstacles.rs` |
+//! | | Why is a member down, and what is the remedy? | `diagnosis/outage/main_cause.rs`, `diagnosis/outage/remedy.rs` |
 //! | | Who are the members if none answers? | `evidence/hosts/stored_members.rs` |
 //! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |
 //! | | What does a member listen on? | `plan/host_settings/listeners.rs`, `plan/host_names.rs` |
 //! | | How does it log in, and become root? | `machines/ssh/login.rs` |
 //! | | How does a connection go through ssh? | `etcd/network.rs`, `machines/ssh/tunnels.rs` |
-//! | | Which certificate is read from a host? | `machines/ssh/gateway.rs`, `evidence/hosts/tls_files.rs` |
+//! | | Which certificate is read from a host? | `machines/ssh/etcd_access.rs`, `evidence/hosts/tls_files.rs` |
 //! | | What makes a container, and where is its data? | `machines/ssh/probe/containers.rs` |
 //! | | Which commands start and stop etcd? | `machines/scripts/start/`, `machines/scripts/stop/` |
 //! | `doctor` | How is speed measured, and space? | `etcd/examine.rs`, `storage/keyspace.rs` |
 //! | | Which limits apply? | `diagnosis/` |
 //! | backups | How does a restore drill stay private? | `etcd/drill.rs`, `storage/scratch.rs` |
-//! | output | What stays out of every output? | `evidence/secret.rs` |
-//! | | Which exit code? | `base/exit.rs`, `apply/ending.rs` |
+//! | output | What stays out of every output? | `evidence/secret_values.rs` |
+//! | | Which exit code? | `base/exit_code.rs`, `apply/ending.rs` |
 //!
 //! Some public and stored names are the program's own:
 //!
@@ -163,7 +163,7 @@
 //! | a kind of plan | `Task` in `plan/request.rs`, a planner in `plan/`, and `Purpose` in `plan/purpose.rs`, and its row in the matrix of laws |
 //! | a driver | `DriverKind` and its capabilities in `topology/driver.rs`, and a module in `machines/` |
 //! | a place that settings are stored in | a reader and an editor in `config/` |
-//! | a check of a host | one function in `plan/obstacles/`; its evidence in `machines/ssh/probe/` |
+//! | a check of a host | one function in `plan/start_obstacles/`; its evidence in `machines/ssh/probe/` |
 //! | something that a member reports | `cluster/observation.rs`, and `etcd/interpret.rs` |
 //! | an error code | the place that decides, and a section in `base/errors.md` |
 

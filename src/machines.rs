@@ -17,15 +17,15 @@
 //! With every driver, the effect is verified by observing the cluster, whatever the script or program reports.
 
 mod check;
-pub(crate) mod disks;
+pub(crate) mod data_owner;
 mod exec;
 mod force_new_cluster;
 mod hooks;
 mod local;
 mod manual;
 mod process;
-mod programs;
 mod reboot;
+mod run_hook_or_exec;
 pub mod script;
 mod ssh;
 mod subprocess;
@@ -45,13 +45,13 @@ use crate::evidence::disks::DiskInspections;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostReport, Hosts};
 use crate::evidence::recording::Recording;
-use crate::evidence::secret::Secrets;
+use crate::evidence::secret_values::Secrets;
 use crate::plan::document::Document;
 // The released type has the name `Job` in this module.
 use crate::plan::job::Job as HostJob;
 use crate::topology::{DriverKind, Topology};
 
-use disks::Inspected;
+use data_owner::Inspected;
 use exec::ExecDriver;
 use manual::ManualDriver;
 use process::ProcessDriver;
@@ -140,7 +140,7 @@ impl Machines {
             let inspected = self.inspect(&HostJob::at_home(entry), &mut states).await;
             (entry.name.clone(), inspected, states)
         });
-        disks::collect(join_all(inspections).await)
+        data_owner::collect(join_all(inspections).await)
     }
 
     /// The data directory of a job's member, as far as the driver knows it after the hosts were checked.

@@ -5,21 +5,21 @@
 //! add a rule, write the function and list it below.
 
 mod addresses;
-mod alarms;
+mod alarms_and_elections;
 mod certificates;
 pub(crate) mod client_changes;
-mod data;
+mod compact_and_disarm;
+mod data_reuse;
 mod defragmentation;
-mod disturbances;
 mod divergence;
 mod evidence;
-mod installs;
-mod joining;
+mod install_hook;
+mod join_and_promote;
 mod known_bugs;
-mod leader;
+mod leader_handover;
 mod next_leader;
 mod quorum;
-mod trust;
+mod trusted_data;
 mod v2_keys;
 mod versions;
 
@@ -34,12 +34,12 @@ use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::topology::{MinCanLose, Policy};
 
-pub(crate) use alarms::alarm_is_back;
-pub use disturbances::{troubles, unfinished_apply};
+pub use alarms_and_elections::{troubles, unfinished_apply};
+pub(crate) use compact_and_disarm::alarm_is_back;
 pub(crate) use evidence::NamedEvidence;
 pub(crate) use known_bugs::{of_target as known_bugs_of_target, of_version as known_bugs_of};
 pub use quorum::missed_floor;
-pub(crate) use trust::Trust;
+pub(crate) use trusted_data::Trust;
 pub use versions::unreachable_version;
 pub(crate) use versions::{can_downgrade, goes_back};
 
@@ -90,19 +90,19 @@ const DATA_RULES: &[Rule] = &[divergence::differing_data_does_not_spread];
 /// The rules about the model, in reporting order.
 const RULES: &[Rule] = &[
     quorum::quorum_is_needed,
-    disturbances::nothing_disturbs,
-    disturbances::a_corrupt_member_leaves_first,
+    alarms_and_elections::nothing_disturbs,
+    alarms_and_elections::a_corrupt_member_leaves_first,
     quorum::last_voter_stays,
     quorum::quorum_stays,
     quorum::outage_is_allowed,
     quorum::enough_can_be_lost,
-    joining::nothing_changes_beside_an_unstarted_voter,
-    joining::nothing_joins_beside_a_dead_voter,
-    joining::one_learner_at_a_time,
-    joining::only_members_in_sync_vote,
-    joining::learners_catch_up_undisturbed,
-    leader::leader_moves_first,
-    leader::leadership_can_move,
+    join_and_promote::nothing_changes_beside_an_unstarted_voter,
+    join_and_promote::nothing_joins_beside_a_dead_voter,
+    join_and_promote::one_learner_at_a_time,
+    join_and_promote::only_members_in_sync_vote,
+    join_and_promote::learners_catch_up_undisturbed,
+    leader_handover::leader_moves_first,
+    leader_handover::leadership_can_move,
     addresses::peer_urls_are_valid,
     addresses::peer_urls_are_free,
     addresses::members_find_each_other,
@@ -112,27 +112,27 @@ const RULES: &[Rule] = &[
     versions::restart_fits_the_cluster,
     versions::all_take_part_in_a_downgrade,
     versions::learners_fit_the_older_etcd,
-    data::nobody_starts_without_data,
-    data::no_restart_cures_corruption,
-    data::data_is_used_once,
-    data::only_data_of_nobody_is_cleared,
-    data::only_a_lost_cluster_is_restored,
+    data_reuse::nobody_starts_without_data,
+    data_reuse::no_restart_cures_corruption,
+    data_reuse::data_is_used_once,
+    data_reuse::only_data_of_nobody_is_cleared,
+    data_reuse::only_a_lost_cluster_is_restored,
     defragmentation::only_healthy_voters_are_defragmented,
     defragmentation::voters_catch_up_first,
-    alarms::only_sound_data_is_compacted,
-    alarms::corrupt_members_keep_their_alarm,
+    compact_and_disarm::only_sound_data_is_compacted,
+    compact_and_disarm::corrupt_members_keep_their_alarm,
 ];
 
 /// The rules about evidence other than the member list. They come last, because a step may have to wait for the other
 /// rules first, and its evidence is then read again.
 const EVIDENCE_RULES: &[Rule] = &[
     certificates::member_can_come_back,
-    leader::next_leader_reaches_everyone,
-    installs::none_has_failed,
+    leader_handover::next_leader_reaches_everyone,
+    install_hook::none_has_failed,
     v2_keys::none_block_the_upgrade,
     defragmentation::no_snapshot_is_under_way,
     defragmentation::no_backup_is_read,
-    alarms::all_have_room,
+    compact_and_disarm::all_have_room,
 ];
 
 /// Judges an action on a cluster. `Ok` has the warnings, and `Err` the findings of the first list of rules that

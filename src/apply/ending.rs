@@ -10,7 +10,7 @@ use crate::apply::session::aftermath::Aftermath;
 use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::keys::last_apply::{self, ApplyState};
 use crate::backend::{Backend, Etcd, Hosts as _, Lease as _};
-use crate::base::exit::Exit;
+use crate::base::exit_code::Exit;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::observation::{Disturbance, Observation};

@@ -8,8 +8,8 @@
 //! *refusal* ends the run once it has lasted longer than an election. An *error* ends it at once.
 
 mod failed_join;
-mod failures;
-mod waiting;
+mod how_long_to_wait;
+mod recoverable_failures;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -29,8 +29,8 @@ use crate::plan::{Step, assumed_health};
 use crate::safety::{NamedEvidence, alarm_is_back, judge};
 
 use failed_join::FailedJoin;
-use failures::Failure;
-pub(crate) use waiting::out_of_time;
+pub(crate) use how_long_to_wait::out_of_time;
+use recoverable_failures::Failure;
 
 /// Longer than an election takes. During one, a healthy member may look dead, leadership may move back, and
 /// raft may drop a change that etcd has accepted.
@@ -226,7 +226,8 @@ impl<'p> Run<'p> {
         if self.is_putting_back() && self.plan.position(cluster).is_some() {
             return Ok(());
         }
-        let in_model = stale::members::position_from(&self.plan, self.done(), cluster)?;
+        let in_model =
+            stale::cluster_id_and_members::position_from(&self.plan, self.done(), cluster)?;
         let step = unfinished_upkeep.map_or(in_model, |upkeep| upkeep.min(in_model));
         if self.step != Some(step) {
             self.check_connections(cluster)?;

@@ -1,30 +1,30 @@
 //! One run of a plan, with all that surrounds its actions: the lock, the intent, the evidence, the preparations and the
-//! hooks. `run/` says which action comes next, and `chores.rs` what is due before it.
+//! hooks. `run/` says which action comes next, and `around_each_step.rs` what is due before it.
 
 pub(crate) mod aftermath;
-mod chores;
-mod conversions;
+mod around_each_step;
 pub(super) mod deadline;
+mod downgrade_conversions;
 mod evidence;
 mod failed_start;
 mod hooks;
 mod hosts;
-mod install;
-mod lock;
+mod install_hook;
+mod last_apply_record;
 mod moves;
 mod preparations;
 mod reboot;
-mod record;
 mod settings;
 mod upkeep;
+mod when_to_lock;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::apply::environment::{Environment, Readiness, run_plan};
 use crate::apply::operator::Operator;
 use crate::apply::run::Observed;
+use crate::apply::run_loop::{Environment, Readiness, run_plan};
 use crate::apply::{Event, Look, RunOptions};
 use crate::backend::journal::Fact;
 use crate::backend::{Backend, Call, Clock as _, Etcd as _, JournalLine};
@@ -42,11 +42,11 @@ use crate::plan::progress::Progress;
 use crate::plan::purpose::Purpose;
 
 use aftermath::Aftermath;
-use chores::{Chore, ChoreState};
+use around_each_step::{Chore, ChoreState};
 use deadline::{Deadline, RunLimits};
 use failed_start::LastStarted;
-use lock::RunLock;
-use record::{Record, RecordState};
+use last_apply_record::{Record, RecordState};
+use when_to_lock::RunLock;
 
 /// What the command knows besides the plan.
 #[derive(Clone, Debug, Default)]
@@ -172,7 +172,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
     }
 
     async fn get_ready(&mut self, action: &Action) -> Result<Readiness, Finding> {
-        while let Some(chore) = chores::next(&self.progress, &self.chores, Some(action)) {
+        while let Some(chore) = around_each_step::next(&self.progress, &self.chores, Some(action)) {
             if Box::pin(self.do_chore(chore)).await? == Readiness::ObserveAgain {
                 return Ok(Readiness::ObserveAgain);
             }
@@ -291,11 +291,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     fn has_last_chore(&self) -> bool {
-        chores::next(&self.progress, &self.chores, None).is_some()
+        around_each_step::next(&self.progress, &self.chores, None).is_some()
     }
 
     async fn do_last_chores(&mut self) -> Result<(), Finding> {
-        while let Some(chore) = chores::next(&self.progress, &self.chores, None) {
+        while let Some(chore) = around_each_step::next(&self.progress, &self.chores, None) {
             Box::pin(self.do_chore(chore)).await?;
         }
         Ok(())

@@ -11,12 +11,12 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::apply::RunOptions;
-use crate::apply::ending::{Ending, end_without_run};
-use crate::apply::expectation::check_is_expected;
-use crate::apply::live::Access;
-use crate::apply::preflight::{
+use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
+use crate::apply::ending::{Ending, end_without_run};
+use crate::apply::expected_change_id::check_is_expected;
+use crate::apply::live::Access;
 use crate::apply::session::{SessionFlags, run_session};
 use crate::backend::journal::{self, Journal};
 use crate::base::finding::Finding;
@@ -26,7 +26,7 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
-use crate::cli::{Exit, advice, block_on};
+use crate::cli::{Exit, block_on, local_help};
 use crate::etcd::Cluster;
 use crate::gather::look::look;
 use crate::gather::planning::EvidenceFlags;
@@ -113,7 +113,7 @@ fn apply(
 fn read_input(args: &Apply) -> Result<(Wanted, Input), Vec<Finding>> {
     if let Some(path) = &args.plan {
         let plan = file::plan(path)?;
-        advice::set_file_of_plan(&plan.source.file);
+        local_help::set_file_of_plan(&plan.source.file);
         return Ok((Wanted::of_plan(&plan)?, Input::SavedPlan(plan.into())));
     }
     let wanted = file::topology(args.file.as_deref().unwrap_or("-".as_ref()))?;
@@ -166,7 +166,7 @@ async fn perform(
     let mut progress = ProgressView::new(plan, interrupts.clone(), console);
     progress.pauses = args.pause;
     let mut journal = Journal::open(&journal::folder()?, plan)?;
-    journal.invocation = advice::invocation(args.plan.clone());
+    journal.invocation = local_help::invocation(args.plan.clone());
     let mut access = Access { cluster, machines, lock, journal, interrupts };
 
     recorder.inspect(|recorder| recorder.begin_run());

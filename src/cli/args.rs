@@ -5,7 +5,7 @@ mod backup;
 mod doctor;
 mod follow_up;
 mod hosts;
-mod live;
+mod observe_and_adopt;
 mod output;
 mod plan;
 mod recovery;
@@ -28,7 +28,7 @@ pub(super) use follow_up::{
     command_line, connection_flags, endpoint_flags, from_host_flags, only_file,
 };
 pub(super) use hosts::{HostFlags, Login};
-pub(super) use live::{Adopt, Cluster, Observe};
+pub(super) use observe_and_adopt::{Adopt, Cluster, Observe};
 pub(super) use output::{Format, Output, OutputFile};
 pub(super) use plan::Plan;
 pub(super) use recovery::{DataDir, Recover, Salvage};

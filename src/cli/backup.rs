@@ -1,6 +1,6 @@
 //! `etcdplan backup`: saves one member's database to a file, atomically, or streams it.
 
-mod names;
+mod names_and_retention;
 mod newest;
 mod parsed_name;
 pub(super) mod verify;
@@ -26,7 +26,7 @@ use crate::evidence::v2;
 use crate::gather::look::look;
 use crate::report::OUTPUT_VERSION;
 
-use names::Names;
+use names_and_retention::Names;
 use verify::{Verified, row};
 
 /// What `--format json` prints.

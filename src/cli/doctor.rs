@@ -15,7 +15,7 @@ use crate::cli::console::Console;
 use crate::cli::file::Wanted;
 use crate::cli::hosts::{self, HostSource};
 use crate::cli::progress::{BAR, bar};
-use crate::cli::{Exit, advice, block_on};
+use crate::cli::{Exit, block_on, local_help};
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::unserved_connections;
@@ -35,9 +35,9 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
         None => block_on(Box::pin(of_cluster(args, console)))?,
     };
     if args.format != DoctorFormat::Json {
-        advice::complete(&mut checkup.findings);
-        advice::complete(&mut checkup.warnings);
-        advice::name_unfinished_command(&mut checkup.warnings, checkup.last_apply.as_ref());
+        local_help::complete(&mut checkup.findings);
+        local_help::complete(&mut checkup.warnings);
+        local_help::name_unfinished_command(&mut checkup.warnings, checkup.last_apply.as_ref());
     }
     let depth = if args.verbose { Depth::Verbose } else { Depth::Normal };
     match args.format {

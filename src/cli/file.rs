@@ -15,12 +15,12 @@ use crate::base::text::sha256;
 use crate::cli::console::Console;
 use crate::compat::format1;
 use crate::evidence::recording::Recording;
-use crate::evidence::secret::{self, Secrets};
+use crate::evidence::secret_values::{self, Secrets};
 use crate::machines::Machines;
 use crate::plan::Source;
 use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
-use crate::report::{PlanView, commands};
+use crate::report::{PlanView, pasteable_commands};
 use crate::topology::{
     self, Contents, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyFile,
 };
@@ -103,7 +103,7 @@ impl Wanted {
                 .help("to apply the file as it is now, plan again with the same flags")
         });
         let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();
-        if let Some(name) = secret::first_withheld(&secrets.reveal_all(&topology)) {
+        if let Some(name) = secret_values::first_withheld(&secrets.reveal_all(&topology)) {
             let message =
                 format!("this plan withholds `{name}`, and `{}` does not have it", source.file);
             return Err(Finding::error("E0416", message)
@@ -184,7 +184,7 @@ fn parse_contents(
         };
     let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
     // The digest of a file with secrets could be used to verify guesses of those secrets.
-    let sha256 = match secret::first_withheld(&topology) {
+    let sha256 = match secret_values::first_withheld(&topology) {
         // Several files count by their result, which also leaves out a secret that is overridden.
         _ if !extended.paths.is_empty() => {
             sha256(json::write(&(&topology, &extra_policy, &hooks)).as_bytes())
@@ -253,7 +253,7 @@ fn read_plan<T>(
         if let [only] = findings.as_slice()
             && only.code == NOT_A_PLAN
         {
-            commands::complete(&mut findings, &path.to_string_lossy(), &[]);
+            pasteable_commands::complete(&mut findings, &path.to_string_lossy(), &[]);
         }
         findings.into_iter().map(about).collect()
     })

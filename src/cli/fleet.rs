@@ -14,7 +14,7 @@ use crate::base::finding::Finding;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cluster::observation::Observation;
-use crate::plan::duplicates::ClusterIdentity;
+use crate::plan::duplicate_files::ClusterIdentity;
 use crate::report::code;
 use crate::topology::{self, Contents};
 

@@ -4,7 +4,7 @@ use anstream::adapter::strip_str;
 
 use crate::base::finding::Finding;
 use crate::cli::args::{Format, Output, OutputFile, connection_flags};
-use crate::cli::{advice, file};
+use crate::cli::{file, local_help};
 use crate::report::{self, Depth, PlanView, Planned, Reader, Report};
 
 /// The results of planning one or more files.
@@ -81,9 +81,12 @@ fn report_for(file: &Planned, format: Format, depth: Depth) -> Report {
     let mut report = report::of_file(file, reader, depth);
     if format == Format::Text {
         report.complete_commands(&connection_flags());
-        advice::complete(&mut report.findings);
+        local_help::complete(&mut report.findings);
         if let Ok(PlanView::Current(plan)) = file {
-            advice::name_unfinished_command(&mut report.findings, plan.base.last_apply.as_ref());
+            local_help::name_unfinished_command(
+                &mut report.findings,
+                plan.base.last_apply.as_ref(),
+            );
         }
     } else {
         // A comment or a page is read elsewhere, where the logins and journals of this machine mean nothing.

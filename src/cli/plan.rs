@@ -13,11 +13,11 @@ use crate::cli::{Exit, block_on};
 use crate::etcd::Cluster;
 use crate::gather::planning::{EvidenceFlags, plan_live, wait_for_defragmentation};
 use crate::machines::Machines;
+use crate::plan::cluster_identity::offer_bootstrap;
 use crate::plan::diff;
 use crate::plan::document::Document;
 use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, Request, Task};
-use crate::plan::target::offer_bootstrap;
 use crate::report::{self, PlanView, failure, github, html, markdown, outage};
 
 pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Finding>> {

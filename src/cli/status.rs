@@ -14,7 +14,7 @@ use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::hosts::HostSource;
-use crate::cli::{Exit, advice, block_on, hosts, until_interrupted};
+use crate::cli::{Exit, block_on, hosts, local_help, until_interrupted};
 use crate::diagnosis::outage::HostVerdict;
 use crate::etcd::Cluster;
 use crate::gather::status::examine;
@@ -147,12 +147,12 @@ fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
 
 fn as_text(status: &Status) -> String {
     let mut report = status.report();
-    advice::complete(&mut report.findings);
+    local_help::complete(&mut report.findings);
     if let Some(last) = &status.live.last_apply {
         let (plan, by) = (last.plan_id.as_str(), last.by.as_str());
         if last.finished {
             report.notes.push(format!("Last apply: plan {plan}, by {by}.").into());
-        } else if let Some(command) = advice::command_of(plan) {
+        } else if let Some(command) = local_help::command_of(plan) {
             report
                 .notes
                 .push(format!("If that apply no longer runs, continue it: `{command}`").into());
@@ -194,7 +194,7 @@ fn print_only_hosts(
             let mut report = HostStatus::report(hosts);
             let incidents = verdict.incidents.into_iter().filter(|_| verdict.has_a_cause);
             report.findings.extend(incidents.map(|incident| incident.finding));
-            advice::complete(&mut report.findings);
+            local_help::complete(&mut report.findings);
             console.print(&text(&report, Depth::Normal))
         }
         StatusFormat::Json => console.print_json(&json::write(&json!({

@@ -11,7 +11,7 @@ use crate::compat::host_check::facts::{Check, Facts};
 use crate::compat::job::Job;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::HostFacts;
-use crate::plan::obstacles::{Occasion, Start};
+use crate::plan::start_obstacles::{Occasion, Start};
 use crate::plan::{Plan, Step};
 
 /// What was found on the hosts of the members.

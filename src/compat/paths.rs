@@ -25,7 +25,7 @@ pub mod facts {
 
 /// The dependencies between steps.
 pub mod graph {
-    pub use crate::plan::order::graph::{Graph, Order, explain, required};
+    pub use crate::plan::order::what_comes_first::{Graph, Order, explain, required};
 }
 
 /// The work on a host for one step.
@@ -50,7 +50,7 @@ pub mod preflight {
 
 /// The steps of each change.
 pub mod recipe {
-    pub use crate::plan::order::recipe::{Sequence, sequences};
+    pub use crate::plan::order::steps_of_a_change::{Sequence, sequences};
 }
 
 /// Recovery from a lost quorum.

@@ -15,10 +15,10 @@ use crate::evidence::v2::{V2Keys, V2KeysReport};
 use crate::plan::diff::{self, Change, Requests};
 use crate::plan::document::Document;
 use crate::plan::make::make;
-use crate::plan::order::graph::{Graph, Order};
+use crate::plan::order::what_comes_first::{Graph, Order};
 use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::plan::summary::Turnover;
-use crate::plan::{Plan, Source, Step, order, saved, target};
+use crate::plan::{Plan, Source, Step, cluster_identity, order, saved};
 use crate::safety::{Limits, NamedEvidence, judge};
 use crate::topology::SshAccess;
 use crate::topology::{Hooks, Topology};
@@ -100,7 +100,7 @@ pub fn between(
     live: &Observation,
     asked: &Requests,
 ) -> Result<Vec<Change>, Vec<Finding>> {
-    target::is_this_cluster(topology, live)?;
+    cluster_identity::is_this_cluster(topology, live)?;
     diff::between(topology, live, asked, &BTreeSet::new())
 }
 

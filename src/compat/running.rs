@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
-use crate::apply::environment::{Environment, Readiness, run_plan};
 use crate::apply::live::Access;
 use crate::apply::operator::Operator;
 use crate::apply::run::{self, Observed};
+use crate::apply::run_loop::{Environment, Readiness, run_plan};
 use crate::apply::session::{SessionFlags, run_session};
 use crate::apply::{Event, Look, Next, RunOptions};
 use crate::backend::keys::last_apply::{self, ApplyState};

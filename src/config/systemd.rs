@@ -4,8 +4,8 @@ pub(super) mod container;
 mod environment;
 mod environment_file;
 mod exec_start;
+pub(super) mod hardening;
 pub(super) mod manager;
-pub(super) mod sandbox;
 mod script;
 pub(super) mod service;
 mod shell;
@@ -17,4 +17,4 @@ mod words;
 #[cfg(test)]
 mod against_systemd;
 #[cfg(test)]
-pub(super) mod generated;
+pub(super) mod generated_units;

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Affected, cpu, disk, finding, links};
+use super::{Affected, cpu, finding, slow_disk, slow_links};
 use crate::base::amount::{age, latency};
 use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
@@ -38,7 +38,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
 
 /// A read may have to wait for the batch before its own, and so covers the distance twice.
 pub(crate) fn read_limit(seen: &Examination, member: &ExaminedMember) -> Duration {
-    READ_LIMIT + links::distance(seen, member) * 2
+    READ_LIMIT + slow_links::distance(seen, member) * 2
 }
 
 /// How the findings rate a member's reads. `None`: they do not mention them.
@@ -52,9 +52,9 @@ pub(crate) fn read_severity(seen: &Examination, member: &ExaminedMember) -> Opti
 /// Whether a problem was found that delays this member: on itself, on the leader, or on so many that each quorum has one.
 fn has_cause(seen: &Examination, member: &ExaminedMember) -> bool {
     let impaired = seen.members.iter().filter(|member| {
-        disk::is_slow(seen, member)
+        slow_disk::is_slow(seen, member)
             || cpu::is_short(seen, member)
-            || links::is_slow_to_leader(seen, member)
+            || slow_links::is_slow_to_leader(seen, member)
     });
     let impaired: Vec<_> = impaired.collect();
     impaired.iter().any(|other| other.leader || other.id == member.id)
@@ -147,7 +147,7 @@ fn slow_applies_of_clients(seen: &Examination, member: &ExaminedMember) -> Optio
     // etcd counts the wait of a linearizable read as well. Far from the quorum or without one, that is any read.
     if seen.leader().is_none()
         || member.leaderless
-        || links::distance(seen, member) * 3 > SLOW_APPLY
+        || slow_links::distance(seen, member) * 3 > SLOW_APPLY
     {
         return None;
     }

@@ -1,10 +1,10 @@
 //! Why members are down, and which running members would not come back. This is pure: recorded evidence gives the same
 //! verdict as the hosts.
 
-mod fault;
-mod incident;
 mod log_patterns;
+mod main_cause;
 mod next_start;
+mod remedy;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,11 +13,11 @@ use crate::cluster::member::{ClusterId, Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{HostFacts, HostReport, Hosts, LastStart, Owner, RunState, Site};
 use crate::plan::job::Job;
-use crate::plan::obstacles::Cause;
+use crate::plan::start_obstacles::Cause;
 use crate::topology::{MemberSpec, Topology};
 
-pub(crate) use fault::{Fault, MemberOnHost};
-pub(crate) use incident::Incident;
+pub(crate) use main_cause::{Fault, MemberOnHost};
+pub(crate) use remedy::Incident;
 
 /// The cluster and its hosts, as they are now.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 
 use super::endpoint_error::EndpointError;
 use super::metrics::Metrics;
-use super::traffic::Traffic;
+use super::peer_traffic::Traffic;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::LastApply;

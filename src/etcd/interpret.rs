@@ -1,8 +1,8 @@
 //! Builds an observation from the members' answers. This is a pure function.
 
 mod disturbances;
-mod health;
 mod links;
+mod member_health;
 mod target_cluster;
 #[cfg(test)]
 mod tests;
@@ -14,7 +14,7 @@ use etcd_client::proto::{PbMember, PbResponseHeader};
 use super::answers::{Answer, Answers};
 use super::endpoint_error::Presence;
 use super::metrics::Metrics;
-use super::traffic::{Flow, received};
+use super::peer_traffic::{Flow, received};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json::FORMAT_VERSION;

@@ -11,7 +11,7 @@ use tonic::Code;
 
 use super::connect::Encoding;
 use super::login::is_auth_error;
-use super::membership::not_done_yet;
+use super::membership_calls::not_done_yet;
 use super::metrics::Metrics;
 use super::timeouts;
 use super::{Cluster, error_message, is_late};

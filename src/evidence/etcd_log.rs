@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::text::Text;
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 
 /// How many messages are kept. A member that lacks its peers repeats a handful of them.
 const KEPT: usize = 8;
@@ -86,7 +86,7 @@ impl EtcdLog {
         let gravest = all.iter().map(|(weight, _)| *weight).max();
         let mut messages = Vec::new();
         for (_, text) in all.iter().rev().filter(|(weight, _)| Some(*weight) == gravest) {
-            let text = Text::from(secret::hidden_in(text, secrets).replace('`', "'"));
+            let text = Text::from(secret_values::hidden_in(text, secrets).replace('`', "'"));
             if messages.len() < KEPT && !messages.contains(&text) {
                 messages.push(text);
             }

@@ -9,7 +9,7 @@ use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::variables;
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::topology::{MemberSpec, identity};
 
 /// The settings by member id. A value is `null` if it is unknown, because a start that changes it was not seen to succeed.
@@ -41,7 +41,7 @@ pub(crate) struct ChangedSetting {
 pub(crate) fn settings_of(entry: &MemberSpec) -> Values {
     let mut values = variables(entry);
     values.extend(entry.own_listeners().map(|(name, urls)| (Key::named(name), urls.to_string())));
-    secret::withhold(&mut values);
+    secret_values::withhold(&mut values);
     values
 }
 

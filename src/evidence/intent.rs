@@ -16,7 +16,7 @@ use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::reboots::Reboots;
-use crate::evidence::scope::Scope;
+use crate::evidence::reviewed_scope::Scope;
 
 /// The key that records the last apply. Every observation reads it.
 pub const LAST_APPLY_KEY: &str = "etcdplan/last-apply";

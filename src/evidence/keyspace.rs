@@ -6,7 +6,7 @@ use std::ops::{AddAssign, Range};
 use serde::{Deserialize, Serialize};
 
 use crate::base::text::{Text, acts};
-use crate::evidence::secret::is_secret_name;
+use crate::evidence::secret_values::is_secret_name;
 
 /// How many bytes of a key's name are shown.
 const LONGEST_NAME: usize = 200;

@@ -15,17 +15,17 @@ use crate::etcd::fault_of_key_pair;
 use crate::evidence::features::crosses;
 use crate::evidence::hosts::{MemberChanges, Supervisor, variables};
 use crate::evidence::recording::{Evidence, Recording};
-use crate::evidence::secret::Secrets;
+use crate::evidence::secret_values::Secrets;
 use crate::evidence::v2::WITHOUT_V2;
 use crate::machines::ssh::SshDriver;
-use crate::machines::{HostDriver, Machines, disks};
+use crate::machines::{HostDriver, Machines, data_owner};
 use crate::plan::document::Document;
 use crate::plan::host_settings::key_pairs;
 use crate::plan::job::Job;
 use crate::plan::preflight::{emptiness, review};
 use crate::plan::purpose::Purpose;
 use crate::plan::upgrade;
-use crate::plan::wipes::CannotKeep;
+use crate::plan::wipe_or_keep_data::CannotKeep;
 use crate::topology::Topology;
 
 impl Machines {
@@ -150,13 +150,13 @@ impl Machines {
                 );
                 Err(Finding::warning("W0514", message).detail(unread.message.as_str()))
             }
-            inspected => disks::check_owner(job, async { inspected }).await,
+            inspected => data_owner::check_owner(job, async { inspected }).await,
         }
     }
 
     pub(super) async fn check_data(&self, job: &Job) -> Result<(), Finding> {
         let states = &mut HostStates::default();
-        disks::check_before_start(job, Box::pin(self.inspect(job, states))).await
+        data_owner::check_before_start(job, Box::pin(self.inspect(job, states))).await
     }
 }
 

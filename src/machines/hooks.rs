@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
-use crate::machines::programs::{Call, variables};
+use crate::machines::run_hook_or_exec::{Call, variables};
 use crate::machines::{HostDriver, Machines, local};
 use crate::plan::document::Document;
 use crate::plan::hooks::HookCall;

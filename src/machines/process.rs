@@ -21,7 +21,7 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
 use crate::evidence::hosts::Owner;
 use crate::evidence::remains::BackupFacts;
-use crate::machines::disks::{self, Inspected, WAL_SPACE};
+use crate::machines::data_owner::{self, Inspected, WAL_SPACE};
 use crate::machines::force_new_cluster;
 use crate::machines::local::{self, is_on_path, is_program};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
@@ -137,7 +137,12 @@ impl ProcessDriver {
         }
         let Some(free) = free_bytes(&folder) else { return Ok(()) };
         let needed = backup.size.0 + WAL_SPACE / 2;
-        disks::check_room_for_restore(&job.place().host, &folder.to_string_lossy(), free, needed)
+        data_owner::check_room_for_restore(
+            &job.place().host,
+            &folder.to_string_lossy(),
+            free,
+            needed,
+        )
     }
 
     /// A new member has the leader's database twice until it has applied it, and two WAL segments.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::evidence::reboots::BootId;
-use crate::machines::programs::{Call, variables};
+use crate::machines::run_hook_or_exec::{Call, variables};
 use crate::machines::{HostDriver, Machines};
 use crate::plan::document::Document;
 use crate::plan::job::Job;

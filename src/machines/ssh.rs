@@ -1,7 +1,6 @@
 //! The driver `ssh`: it probes each host, decides on this machine, and sends scripts that only guard and act.
 
-mod client;
-mod gateway;
+mod etcd_access;
 mod host_program;
 mod inspect;
 mod login;
@@ -11,6 +10,7 @@ mod probe;
 mod reboot;
 mod recent_answers;
 mod restore_tools;
+mod script_runner;
 mod shell;
 mod transfer;
 mod tunnels;
@@ -33,13 +33,13 @@ use crate::plan::host_settings::recorded::with_removals;
 use crate::plan::job::Job;
 use crate::topology::{SshAccess, Topology};
 
-use client::SshClient;
 use host_program::Uploads;
 use login::Login;
 use probe::{Gathered, Probed, Target};
+use script_runner::SshClient;
 use transfer::DigestCache;
 
-pub(crate) use gateway::{Gateway, Reached, Route, needs_credentials};
+pub(crate) use etcd_access::{Gateway, Reached, Route, needs_credentials};
 pub use transfer::CopyProgress;
 pub(super) use transfer::{OnProgress, cannot_copy};
 

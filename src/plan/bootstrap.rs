@@ -9,8 +9,8 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::joins::joins;
-use crate::plan::order::dependencies::one_by_one;
+use crate::plan::new_cluster_joins::joins;
+use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::purpose::Purpose;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 

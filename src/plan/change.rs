@@ -13,10 +13,10 @@ use crate::evidence::installs::Installs;
 use crate::evidence::recording::Recording;
 use crate::plan::diff::ChangeKind;
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::order::{self, graph};
+use crate::plan::order::{self, what_comes_first};
 use crate::plan::purpose::Purpose;
 use crate::plan::request::ChangeRequest;
-use crate::plan::{Step, assumed_health, diff, divergence, installs, reboots};
+use crate::plan::{Step, assumed_health, diff, divergence, install_hook, reboots};
 use crate::safety::NamedEvidence;
 
 /// The reasons for a restart that neither the file nor a flag names.
@@ -72,7 +72,7 @@ fn steps_of_members(
     if asked.reboots {
         reboots::select(draft, seen, restarts.drifted, restarts.untried)?;
     }
-    installs::restart_where_untried(draft, restarts.untried);
+    install_hook::restart_where_untried(draft, restarts.untried);
     divergence::check_consent(draft, &asked.members)?;
     assumed_health::count_the_ends_that_stay(&mut draft.plan, &seen.evidence.broken_links);
 
@@ -84,7 +84,7 @@ fn steps_of_members(
     let mut broken_links = draft.named_links(&seen.evidence, &seen.live);
     broken_links.retain(|ends| !ends.iter().any(is_readdressed));
     let evidence = NamedEvidence { broken_links, ..draft.planned_trust().into() };
-    let mut graph = graph::required(draft)?;
+    let mut graph = what_comes_first::required(draft)?;
     if first == Some(Op::CancelDowngrade) {
         downgrade::reinstall_first(&mut graph, restarts.untried);
     }
@@ -93,7 +93,7 @@ fn steps_of_members(
     }
     divergence::adapt(&mut graph, draft, &evidence.trust);
     let order = order::find_safest(&graph, draft, &evidence)?;
-    let mut steps = graph::explain(graph, order, draft);
+    let mut steps = what_comes_first::explain(graph, order, draft);
 
     if asked.reboots {
         for step in &mut steps {

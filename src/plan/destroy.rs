@@ -9,12 +9,12 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::plan::Step;
+use crate::plan::cluster_identity::is_this_cluster;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::order::dependencies::one_by_one;
+use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::purpose::Purpose;
-use crate::plan::target::is_this_cluster;
 use crate::safety::Limits;
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 

@@ -10,7 +10,7 @@ use crate::evidence::comparison::{Comparison, DataGroup, Divergence, names};
 use crate::plan::diff::{Change, Requests};
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
-use crate::plan::order::graph::Graph;
+use crate::plan::order::what_comes_first::Graph;
 use crate::plan::request::Request;
 use crate::plan::{Plan, Step};
 use crate::safety::Trust;

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use crate::base::finding::{Finding, permit};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::{Channel, Op};
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::plan::document::{Document, RebootMethod, Requirements};
 use crate::plan::invalid_settings;
 use crate::plan::purpose::Purpose;
@@ -111,7 +111,7 @@ impl Draft {
             destroy: self.purpose() == Purpose::Destroy,
             force_new_cluster: self.survivor().is_some(),
             roll_back: self.purpose() == Purpose::RollBack,
-            withheld_values: secret::first_withheld(&self.topology).is_some(),
+            withheld_values: secret_values::first_withheld(&self.topology).is_some(),
             ..self.requires.clone()
         };
         self.0.with_change_id().with_id()

@@ -4,7 +4,7 @@
 //! install -> check the host -> beforeStop -> beforeReboot -> observe, judge -> the step -> afterStart
 //! ```
 //!
-//! `installs.rs` says when `install` is due. The plan shows this for the cluster as it was planned, and a run asks the same functions about the cluster as it is.
+//! `install_hook.rs` says when `install` is due. The plan shows this for the cluster as it was planned, and a run asks the same functions about the cluster as it is.
 
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;

@@ -15,7 +15,7 @@ use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::config::{Key, Mount, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, SettingChange, Supervisor, image_version, variables};
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::plan::job::Job;
 
 pub(crate) use inheritance::SettingsSource;
@@ -54,7 +54,7 @@ impl StartSettings {
         } else if !job.is_new() {
             values.retain(|key, _| !FIRST_START.contains(&key.as_str()));
         }
-        secret::withhold(&mut values);
+        secret_values::withhold(&mut values);
         translate_directories(&mut values, facts);
         let model = model.filter(|_| job.arrives());
         let inherited =

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::finding::Finding;
 use crate::config::Mistake;
 use crate::evidence::hosts::variables;
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::plan::Plan;
 
 pub(super) fn refusals(plan: &Plan) -> Vec<Finding> {
@@ -14,8 +14,9 @@ pub(super) fn refusals(plan: &Plan) -> Vec<Finding> {
     let mut members = BTreeMap::<_, Vec<&str>>::new();
     for entry in &plan.topology.members {
         let starts = plan.steps_of(&entry.name).any(|step| step.op().applies_settings());
-        let values =
-            variables(entry).into_iter().filter(|(_, value)| starts && value != secret::WITHHELD);
+        let values = variables(entry)
+            .into_iter()
+            .filter(|(_, value)| starts && value != secret_values::WITHHELD);
         for mistake in values.filter_map(|(key, value)| Mistake::in_value(&key, &value, version)) {
             members.entry(mistake).or_default().push(&entry.name);
         }

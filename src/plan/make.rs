@@ -12,13 +12,13 @@ use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::host_settings::recorded;
 use crate::plan::host_settings::sync::SettingsSync;
-use crate::plan::progress::resume::{self, Resumption};
+use crate::plan::progress::interrupted_or_new_plan::{self, Resumption};
 use crate::plan::purpose::Purpose;
 use crate::plan::recovery::{Means, stopped_members};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
-    bootstrap, change, destroy, divergence, failed_joins, hooks, installs, preflight, recovery,
-    target, upgrade, upkeep, warnings,
+    bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence, failed_joins,
+    hooks, install_hook, preflight, recovery, upgrade, warnings,
 };
 use crate::topology::{Hook, Topology};
 
@@ -26,7 +26,7 @@ use crate::topology::{Hook, Topology};
 pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
     let sync = SettingsSync::new(topology, seen, request);
     let Resumption { mut draft, notice } =
-        resume::interrupted_or_new(seen, request, |seen, adapted| {
+        interrupted_or_new_plan::interrupted_or_new(seen, request, |seen, adapted| {
             let mut draft = Draft::new(topology, &seen.live, adapted);
             let found = match stopped_members::asked_for(request, &seen.live) {
                 Some(asked) => stopped_members::plan(&mut draft, &seen.evidence.remains, asked),
@@ -40,7 +40,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     draft.warn(warnings::of_plan(&draft, seen.evidence.hosts.is_some()));
     failed_joins::require_removal(&mut draft, request);
     hooks::require(&mut draft, &request.hooks, &seen.evidence);
-    installs::require(&mut draft, &seen.evidence.installs);
+    install_hook::require(&mut draft, &seen.evidence.installs);
     // An unfinished apply cannot be finished before the quorum is back.
     if draft.purpose() != Purpose::Recovery {
         draft.add(notice);
@@ -53,7 +53,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     draft.add(seen.evidence.certificates.warnings(&seen.live));
     draft.add(draft.judge_remaining_steps(seen));
     draft.add(upgrade::findings(&draft, seen.evidence.features));
-    draft.add(target::ports_in_use(&draft, &request.task, &seen.evidence.listening));
+    draft.add(cluster_identity::ports_in_use(&draft, &request.task, &seen.evidence.listening));
     preflight::check_hosts(&mut draft, seen, &sync);
     draft.add(seen.evidence.checks.clone());
     draft.seal()
@@ -70,7 +70,7 @@ fn find_steps(
     if !matches!(request.task, Task::Destroy) {
         divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
     }
-    target::check(draft, &request.task)?;
+    cluster_identity::check(draft, &request.task)?;
     let drifted = &(&sync.restarts | &recorded::compare(draft, seen, request, sync)?);
     let Proposal { purpose, steps, warnings } = match &request.task {
         Task::Change(asked) => {
@@ -79,16 +79,16 @@ fn find_steps(
             let untried = if has_hook { &seen.evidence.installs } else { &none };
             change::propose(draft, seen, asked, Restarts { drifted, untried })?
         }
-        Task::Upkeep(asked) => upkeep::propose(draft, &seen.evidence, asked)?,
+        Task::Upkeep(asked) => defragment_and_compact::propose(draft, &seen.evidence, asked)?,
         Task::Bootstrap => bootstrap::propose(draft)?,
         Task::Destroy => destroy::propose(draft, &seen.evidence.remains.survey.disks)?,
         Task::Recover { in_place } => {
             recovery::propose(draft, &seen.evidence.remains, Means::Any { in_place: *in_place })?
         }
     };
-    target::check_changes(draft, &request.task)?;
+    cluster_identity::check_changes(draft, &request.task)?;
     draft.follow(purpose, steps)?;
-    draft.add(target::warning(draft, &request.task));
+    draft.add(cluster_identity::warning(draft, &request.task));
     draft.add(warnings);
     draft.add(divergence::warning(draft));
     Ok(())

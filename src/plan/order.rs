@@ -7,9 +7,9 @@
 //!
 //! So the order departs from the preferred one only for the sake of safety.
 
-pub(super) mod dependencies;
-pub(crate) mod graph;
-pub(crate) mod recipe;
+pub(super) mod outside_the_graph;
+pub(crate) mod steps_of_a_change;
+pub(crate) mod what_comes_first;
 
 use std::collections::BTreeSet;
 
@@ -21,12 +21,12 @@ use crate::base::version::Version;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::quorum::Standing;
-use crate::plan::order::graph::Graph;
-use crate::plan::order::recipe::Sequence;
+use crate::plan::order::steps_of_a_change::Sequence;
+use crate::plan::order::what_comes_first::Graph;
 use crate::plan::{Plan, Step};
 use crate::safety::{Limits, NamedEvidence, Trust, judge};
 
-pub use graph::Order;
+pub use what_comes_first::Order;
 
 // The path of earlier releases.
 pub use crate::compat::planning::safest;

@@ -28,10 +28,10 @@ use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
-use crate::plan::obstacles::{self, Cause, Occasion, Start, as_warning, obstacles};
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::Purpose;
+use crate::plan::start_obstacles::{self, Cause, Occasion, Start, as_warning, obstacles};
 use crate::topology::SettingsPolicy;
 
 /// The result of checking a plan against the facts of its hosts.
@@ -110,7 +110,7 @@ impl Review {
     pub(crate) fn with_diffs(&self) -> Vec<Finding> {
         let diffs = self.settings.iter().flat_map(|MemberChanges { host, changes, .. }| {
             let files = SettingChange::by_file(changes).into_iter();
-            files.map(|(file, changes)| obstacles::changes_warning(host, file, &changes))
+            files.map(|(file, changes)| start_obstacles::changes_warning(host, file, &changes))
         });
         self.findings.iter().cloned().chain(diffs).collect()
     }
@@ -171,7 +171,7 @@ impl Reviewer<'_> {
                 Err(why) => findings.push(unchecked(why)),
                 Ok(facts) => {
                     let is_started = jobs().any(Job::starts);
-                    let forced = obstacles::forced(&site.host, &live.to_string(), facts)
+                    let forced = start_obstacles::forced(&site.host, &live.to_string(), facts)
                         .filter(|_| !is_started);
                     findings.extend(forced.map(|finding| as_warning("W0513", finding)));
                     if jobs().next().is_none() && site.entry.is_some() && live.health.may_run() {
@@ -269,8 +269,8 @@ impl Reviewer<'_> {
         let findings = last.flat_map(|job| match self.facts(job) {
             Ok(facts) => [
                 self.of_broken_disk(job, facts, comes_back(job))
-                    .or_else(|| obstacles::stays_down(job, facts, self.plan.purpose())),
-                obstacles::compose_would_start(job, facts).filter(|_| !comes_back(job)),
+                    .or_else(|| start_obstacles::stays_down(job, facts, self.plan.purpose())),
+                start_obstacles::compose_would_start(job, facts).filter(|_| !comes_back(job)),
             ],
             Err(why) => [Some(unchecked(&why)), None],
         });
@@ -279,7 +279,7 @@ impl Reviewer<'_> {
 
     /// The broken disk of a member that only leaves may be the very reason for the plan.
     fn of_broken_disk(&self, job: &Job, facts: &HostFacts, comes_back: bool) -> Option<Finding> {
-        let blocked = obstacles::block_stop(job, facts)?;
+        let blocked = start_obstacles::block_stop(job, facts)?;
         let moves = matches!(job.op(), Op::MoveData { .. });
         if comes_back || moves || self.plan.purpose() != Purpose::Change {
             return Some(blocked);
@@ -344,10 +344,11 @@ impl Reviewer<'_> {
             awaits_install: plan.awaits_install(job),
         };
         findings.extend(obstacles(&start).into_iter().map(|obstacle| obstacle.finding));
-        findings
-            .extend(self.facts(job).ok().and_then(|now| obstacles::would_not_join(&start, now)));
-        findings.extend(obstacles::peers_accept(&start, &self.peers_at(job)));
-        findings.extend(model.and_then(|model| obstacles::unlike_its_peer(&start, &model)));
+        findings.extend(
+            self.facts(job).ok().and_then(|now| start_obstacles::would_not_join(&start, now)),
+        );
+        findings.extend(start_obstacles::peers_accept(&start, &self.peers_at(job)));
+        findings.extend(model.and_then(|model| start_obstacles::unlike_its_peer(&start, &model)));
         changes
     }
 

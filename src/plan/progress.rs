@@ -4,16 +4,16 @@
 //! |---|---|
 //! | Is a step done? | `done.rs` |
 //! | Is the plan stale? | `stale/` |
-//! | At which step does a run continue? | `position.rs` |
-//! | Does the same command continue an interrupted apply? | `resume.rs` |
+//! | At which step does a run continue? | `resume_at_step.rs` |
+//! | Does the same command continue an interrupted apply? | `interrupted_or_new_plan.rs` |
 //! | Does its `--replace` now mean the new member? | `repeated_replace.rs` |
 //! | Where is a member whose move was interrupted? | `interrupted_move.rs` |
 
 pub(crate) mod done;
 pub(crate) mod interrupted_move;
-mod position;
+pub(super) mod interrupted_or_new_plan;
 mod repeated_replace;
-pub(super) mod resume;
+mod resume_at_step;
 pub(crate) mod stale;
 
 use done::restarts::Restarts;

@@ -16,7 +16,7 @@ use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
-use crate::plan::order::graph::Graph;
+use crate::plan::order::what_comes_first::Graph;
 use crate::topology::DriverKind;
 
 /// Turns the requested restarts into reboots, except those that an unfinished apply has done.

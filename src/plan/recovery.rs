@@ -9,13 +9,13 @@
 
 mod backup;
 mod blockers;
+mod choose_survivor;
 mod force_new_cluster;
 mod restart;
 mod restore;
 mod roll_back;
 mod roster;
 pub(crate) mod stopped_members;
-mod survivor;
 mod warnings;
 
 use std::collections::BTreeSet;

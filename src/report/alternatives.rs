@@ -18,7 +18,7 @@ pub(super) enum Alternative {
     UndoMove,
     /// `Prepared::keeps_data_of`
     RenameData,
-    /// `plan/wipes.rs`
+    /// `plan/wipe_or_keep_data.rs`
     RenameUnseenData,
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::text::Text;
 use crate::evidence::given_settings::{ChangedSetting, settings_of};
-use crate::evidence::secret::WITHHELD;
+use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::report::{Row, Sign, code};

@@ -17,7 +17,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::bbolt::BoltDatabase;
-use super::shared_point::SharedPoint;
+use super::replay_point::SharedPoint;
 use super::wal::Wal;
 use super::{Directories, entries};
 use crate::base::finding::Finding;

@@ -1,6 +1,6 @@
 //! `policy.onFailedJoin: remove`: a learner that does not start or catch up in time is stopped and removed.
 //! The run then ends with the original failure.
-//! Without that policy the step times out (`waiting.rs`), and the learner stays listed.
+//! Without that policy the step times out (`how_long_to_wait.rs`), and the learner stays listed.
 //!
 //! The process is stopped first. While the learner is listed, the script can recognize its data by its id. So if
 //! another etcd process prevented the learner from starting, that process is left alone.
@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use crate::apply::run::Run;
-use crate::apply::run::waiting::LONGEST_PAUSE;
+use crate::apply::run::how_long_to_wait::LONGEST_PAUSE;
 use crate::apply::{Look, Next};
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::apply::environment::Environment as _;
 use crate::apply::operator::Operator;
+use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
 use crate::backend::{Backend, Etcd as _, Hosts as _};
 use crate::base::finding::{Finding, code};
@@ -12,7 +12,7 @@ use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{Fault, MemberOnHost};
 use crate::evidence::hosts::LastStart;
 use crate::plan::job::Job;
-use crate::plan::obstacles::Cause;
+use crate::plan::start_obstacles::Cause;
 
 /// The pause between two probes of a member that shows no sign of life.
 const INTERVAL: Duration = Duration::from_secs(3);

@@ -1,4 +1,4 @@
-//! How a run calls the hooks. `chores.rs` says when each is due.
+//! How a run calls the hooks. `around_each_step.rs` says when each is due.
 //!
 //! A member is recorded as out of service in the cluster before anything is done to it, and until `afterStart` has
 //! succeeded. So a run that is killed leaves that hook to the next one.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::apply::Event;
-use crate::apply::environment::Environment as _;
 use crate::apply::operator::Operator;
+use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
 use crate::apply::session::failed_start::LastStarted;
 use crate::backend::{Backend, Hosts as _};

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::apply::Event;
-use crate::apply::environment::Environment as _;
 use crate::apply::operator::Operator;
+use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
 use crate::apply::session::failed_start::LastStarted;
 use crate::backend::{Backend, Hosts as _};
@@ -26,8 +26,8 @@ use crate::evidence::reboots::{BootId, Reboot, Reboots};
 use crate::machines::Script;
 use crate::plan::Step;
 use crate::plan::job::Job;
-use crate::plan::obstacles::would_change_version;
 use crate::plan::reboots::{no_start_time, with_repairs};
+use crate::plan::start_obstacles::would_change_version;
 
 /// The pause after a failed login to a host that is booting. A firewall may ban an address that tries too often.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(2);

@@ -1,4 +1,4 @@
-//! How a run keeps the record of the members' settings true. `record.rs` writes it.
+//! How a run keeps the record of the members' settings true. `last_apply_record.rs` writes it.
 
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;

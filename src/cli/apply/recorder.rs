@@ -6,7 +6,7 @@ use std::{process, thread};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::base::exit::Exit;
+use crate::base::exit_code::Exit;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::cli::apply::ApplyResult;

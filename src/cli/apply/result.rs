@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::apply::ending::Ending;
-use crate::base::exit::Exit;
+use crate::base::exit_code::Exit;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cli::apply::conclusion::{DIFFERENT_DATA, reservation};

@@ -8,7 +8,7 @@ use color_print::cstr;
 use crate::base::amount::TimeSpan;
 use crate::cli::args::{HostFlags, Requests, TextOrJson, recovery};
 use crate::cli::connection::Connection;
-use crate::evidence::scope::CHANGE_ID_LENGTH;
+use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").required(true)))]

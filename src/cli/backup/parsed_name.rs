@@ -1,7 +1,7 @@
 //! What the name of a backup tells, whichever program has written it: the cluster, and the time.
 
 use crate::base::amount::seconds;
-use crate::cli::backup::names::portable;
+use crate::cli::backup::names_and_retention::portable;
 
 /// The cluster that a backup is of, as far as the name of the file tells.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,7 +10,7 @@ use std::process::Command;
 
 use crate::config::fixture::{BINARY, Host};
 use crate::config::flags::Flags;
-use crate::config::systemd::generated::{Generator, PROGRAM, VARIABLES};
+use crate::config::systemd::generated_units::{Generator, PROGRAM, VARIABLES};
 use crate::config::{Key, Manager, Values, of_process};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");

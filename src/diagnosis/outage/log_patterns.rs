@@ -2,7 +2,7 @@
 
 use crate::base::text::Text;
 use crate::evidence::etcd_log::EtcdLog;
-use crate::plan::obstacles::Cause;
+use crate::plan::start_obstacles::Cause;
 
 /// In lower case. The first match wins: "failed to open database" may go on with "permission denied".
 const PATTERNS: &[(Cause, &[&str])] = &[

@@ -1,13 +1,13 @@
 //! What is wrong on the host of a member that still serves: it would not come back, or its disk is nearly full.
 
-use super::incident::because;
+use super::remedy::because;
 use super::{MemberOnHost, Outage, Place};
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::diagnosis::listed;
 use crate::evidence::hosts::{Reach, unchecked};
-use crate::plan::obstacles::{Cause, Obstacle, Occasion, WAL_KIB};
+use crate::plan::start_obstacles::{Cause, Obstacle, Occasion, WAL_KIB};
 
 /// On a large disk, this is room enough: etcd advises against larger databases.
 const AMPLE_KIB: u64 = 8 << 20;

@@ -3,7 +3,7 @@
 use crate::base::url::{Url, Urls};
 use crate::config::{Key, Stored, Values};
 use crate::evidence::hosts::HostFacts;
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::topology::MemberSpec;
 
 /// The differences of one member, each as a line of text.
@@ -19,7 +19,7 @@ pub(crate) struct Drift {
 impl Drift {
     pub(crate) fn between(entry: &MemberSpec, facts: &HostFacts) -> Self {
         let (mut wanted, mut drift) = (variables(entry), Self::default());
-        secret::withhold(&mut wanted);
+        secret_values::withhold(&mut wanted);
         let stored = facts.stored.as_ref().map(Stored::values);
         let is_stale = stored.is_some() && facts.process.is_some() && facts.running().is_none();
         for (key, value) in &wanted {

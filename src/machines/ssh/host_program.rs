@@ -7,8 +7,8 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::probe::Probed;
+use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::upload::{Upload, private_folder};
 
 /// What `--version` prints.

@@ -4,7 +4,7 @@ use crate::base::finding::Finding;
 use crate::cluster::survey::{DiskState, HostStates};
 use crate::evidence::hosts::DataState;
 use crate::evidence::v2::Inspection;
-use crate::machines::disks::Inspected;
+use crate::machines::data_owner::Inspected;
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::Probed;
 use crate::plan::job::Job;

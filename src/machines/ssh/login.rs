@@ -1,10 +1,10 @@
 //! Gets a root shell on a host with the system's `ssh`. If `ssh HOST sudo sh -c true` works, this does.
 
 mod aliases;
-mod config;
 mod failure;
 mod master;
 mod password;
+mod ssh_options;
 
 use std::collections::BTreeSet;
 use std::fs::Permissions;
@@ -23,9 +23,9 @@ use crate::machines::ssh::shell::{Broken, FIRST_COMMAND, Greeting, PROMPT, SSH_F
 use crate::machines::subprocess::without_password;
 use crate::topology::Ssh;
 
-use config::HostConfig;
 use failure::{cannot_work, needs_password, rejects_password};
 use password::{PASSWORD, SudoPassword};
+use ssh_options::HostConfig;
 
 pub(super) use failure::{FailedLogin, lost_connection};
 pub(super) use master::{Master, NotForwarded};

@@ -14,8 +14,8 @@ use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::Probed;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
-use crate::plan::obstacles::{Obstacle, Occasion, Start, obstacles};
 use crate::plan::progress::stale::settings::still_to_write;
+use crate::plan::start_obstacles::{Obstacle, Occasion, Start, obstacles};
 use crate::topology::{DataPolicy, MemberSpec, SettingsPolicy};
 
 /// How often the host is probed for the effect of a start, at intervals of one second.

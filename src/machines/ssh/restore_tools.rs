@@ -11,11 +11,11 @@ use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::hosts::{DataState, Owner, Supervisor, image_version};
-use crate::machines::disks::{self, WAL_SPACE};
+use crate::machines::data_owner::{self, WAL_SPACE};
 use crate::machines::script::Host;
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::probe::{Probed, Tool};
+use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::upload::{Upload, private_folder};
 use crate::plan::job::Job;
 use crate::storage::{UnpackedBackup, contents};
@@ -227,7 +227,7 @@ fn check_free_space(
             .into());
         return Ok(());
     };
-    disks::check_room_for_restore(host, path, free, needed)
+    data_owner::check_room_for_restore(host, path, free, needed)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@
 
 mod batch;
 mod contents;
-mod outage;
+mod only_voter;
 mod pass;
 mod progress;
 
@@ -28,7 +28,7 @@ use crate::cluster::member::Name;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::machines::script::{Host, Script, quote};
 use crate::machines::ssh::SshDriver;
-use crate::machines::ssh::client::{Call, SshClient};
+use crate::machines::ssh::script_runner::{Call, SshClient};
 use crate::plan::job::Job;
 
 use batch::BLOCK;

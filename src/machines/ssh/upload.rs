@@ -11,7 +11,7 @@ use tokio::io::AsyncReadExt as _;
 
 use crate::base::finding::Finding;
 use crate::machines::script::{UNLIMITED, quote};
-use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::script_runner::SshClient;
 
 /// How long a host may take to make a folder.
 const FOLDER_TIMEOUT: Duration = Duration::from_secs(60);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
-use crate::plan::order::dependencies::{Neighbours, splice};
+use crate::plan::order::outside_the_graph::{Neighbours, splice};
 use crate::plan::{Plan, Step};
 
 /// Adds the `disarm` step after the last corrupt member has left. Adds nothing if a corrupt member stays. `former`

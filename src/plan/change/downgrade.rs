@@ -12,9 +12,9 @@ use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::installs::Installs;
 use crate::plan::diff::ChangeKind;
-use crate::plan::order::dependencies::{Neighbours, splice};
-use crate::plan::order::graph::Graph;
-use crate::plan::order::recipe::Sequence;
+use crate::plan::order::outside_the_graph::{Neighbours, splice};
+use crate::plan::order::steps_of_a_change::Sequence;
+use crate::plan::order::what_comes_first::Graph;
 use crate::plan::{Plan, Step};
 use crate::safety::can_downgrade;
 

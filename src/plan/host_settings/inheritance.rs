@@ -5,7 +5,7 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::{Key, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, HostIdentity, Hosts, Owner, Site, Supervisor};
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::plan::diff::pair::{as_member, fits};
 use crate::plan::host_settings::{LISTENERS, Renaming, urls};
 use crate::topology::{MemberSpec, Topology, identity};
@@ -76,7 +76,8 @@ impl<'a> SettingsSource<'a> {
         self.add_interfaces(&mut of_listeners, &facts.machine);
         let mut values = self.facts.settings().unwrap_or_default();
         values.retain(|key, value| {
-            is_inheritable(key) && ![secret::WITHHELD, secret::OTHER].contains(&&**value)
+            is_inheritable(key)
+                && ![secret_values::WITHHELD, secret_values::OTHER].contains(&&**value)
         });
         let kind = |supervisor: &Supervisor| {
             (std::mem::discriminant(supervisor), supervisor.container().is_some())

@@ -3,8 +3,8 @@
 use super::Reviewer;
 use crate::plan::host_settings::StartSettings;
 use crate::plan::job::Job;
-use crate::plan::obstacles::Peer;
 use crate::plan::purpose::Purpose;
+use crate::plan::start_obstacles::Peer;
 
 impl Reviewer<'_> {
     /// The members that run now and will still run at this job. Those that an earlier step restarts have their new

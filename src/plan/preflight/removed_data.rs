@@ -3,8 +3,8 @@
 use crate::base::finding::Finding;
 use crate::evidence::hosts::{DataState, HostFacts, Owner};
 use crate::plan::job::Job;
-use crate::plan::obstacles;
 use crate::plan::preflight::{Reviewer, moves};
+use crate::plan::start_obstacles;
 
 impl Reviewer<'_> {
     /// The facts of a start's site once the data of a removed member is renamed, and the findings about that.
@@ -35,7 +35,7 @@ impl Reviewer<'_> {
             refusal(format!("the data of {removed} cannot be renamed: `{path}/{name}` exists"))
                 .help("move either that directory or `member` out of the data directory")
         } else {
-            obstacles::stays_down(&job, &facts, self.plan.purpose()).unwrap_or_else(|| {
+            start_obstacles::stays_down(&job, &facts, self.plan.purpose()).unwrap_or_else(|| {
                 let message = format!("`{host}` still has the data of {removed}");
                 Finding::warning("W0552", message).details(
                     start.step.map(|step| format!("step {step} renames it to `{path}/{name}`")),

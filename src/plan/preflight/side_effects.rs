@@ -5,8 +5,8 @@ use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostFacts, LackingTools};
 use crate::plan::job::Job;
-use crate::plan::obstacles::as_warning;
 use crate::plan::preflight::Reviewer;
+use crate::plan::start_obstacles::as_warning;
 
 impl Reviewer<'_> {
     /// A move works on two hosts. Findings that several steps share are reported once.

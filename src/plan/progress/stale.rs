@@ -3,13 +3,13 @@
 //! | what has changed | file | checked |
 //! |---|---|---|
 //! | another apply has run | `later_apply.rs` | at each observation |
-//! | the member list | `members.rs` | at each observation |
+//! | the member list | `cluster_id_and_members.rs` | at each observation |
 //! | a member is down, or has come back | `health.rs` | before each action |
 //! | the disks of a lost cluster | `disks.rs` | before a recovery |
 //! | the settings on a host | `settings.rs` | before the first step, and before each start |
 
+pub(crate) mod cluster_id_and_members;
 pub(crate) mod disks;
 pub(crate) mod health;
 mod later_apply;
-pub(crate) mod members;
 pub(crate) mod settings;

@@ -15,7 +15,7 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::plan::diff::ChangeKind;
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::order::dependencies::one_by_one;
+use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::purpose::Purpose;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::warnings::who_is_left_out;

@@ -9,12 +9,12 @@ use crate::cluster::survey::DiskState;
 use crate::evidence::remains::{Remains, Revisions};
 use crate::plan::diff::ChangeKind;
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::joins::joins;
-use crate::plan::order::dependencies::one_by_one;
+use crate::plan::new_cluster_joins::joins;
+use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::purpose::Purpose;
 use crate::plan::recovery::blockers::{RESTORE, a_disk_is_unseen, check};
+use crate::plan::recovery::choose_survivor::{self, Survivor};
 use crate::plan::recovery::roster::{Roster, RosterEntry};
-use crate::plan::recovery::survivor::{self, Survivor};
 use crate::plan::recovery::warnings::{data_was_put_aside, v2_keys_are_lost, what_may_be_lost};
 use crate::plan::recovery::{Beginning, changes, force_new_cluster, roll_back, step, stop};
 use crate::plan::{Step, assumed_health};
@@ -33,7 +33,7 @@ pub(super) fn propose(
     in_place: bool,
 ) -> Result<Proposal, Vec<Finding>> {
     check(if serving.is_some() { &[a_disk_is_unseen] } else { RESTORE }, roster)?;
-    let Survivor { member: seed, spec, from } = survivor::choose(roster, in_place)?;
+    let Survivor { member: seed, spec, from } = choose_survivor::choose(roster, in_place)?;
     let plan = &mut draft.plan;
     plan.base = roster.observation(true);
     let may_return = |entry: &RosterEntry<'_>| {

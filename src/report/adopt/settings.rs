@@ -9,7 +9,7 @@ use crate::config::Key;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostFacts, Hosts};
-use crate::evidence::secret::{WITHHELD, is_secret};
+use crate::evidence::secret_values::{WITHHELD, is_secret};
 use crate::topology::identity;
 
 type Variables = BTreeSet<(String, String)>;

@@ -6,11 +6,11 @@ use crate::base::finding::{Finding, code};
 use crate::config::Engine;
 use crate::evidence::hosts::{BootFacts, HostFacts, Supervisor};
 use crate::evidence::reboots::BootId;
-use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::probe::disks::listed_mount;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse::RawProcess;
 use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::machines::ssh::script_runner::SshClient;
 
 /// *Not yet*: the host is shutting down.
 pub(in crate::machines::ssh) async fn boot_id(

@@ -9,11 +9,11 @@ use crate::config::{Key, Values};
 use crate::evidence::hosts::{
     CertificateFile, StoredMembers, Supervisor, TlsFiles, advertised_client_urls,
 };
-use crate::machines::ssh::client::SshClient;
-use crate::machines::ssh::probe::find_member::USUAL_DATA_DIR;
+use crate::machines::ssh::probe::find_supervisor_and_data::USUAL_DATA_DIR;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Session, question};
+use crate::machines::ssh::script_runner::SshClient;
 
 /// The settings of one etcd on a host.
 pub(in crate::machines::ssh) struct EtcdOnHost {

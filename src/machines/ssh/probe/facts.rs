@@ -4,9 +4,9 @@ use crate::config::{self, Key, Stored, Syntax, Values};
 use crate::evidence::hosts::{
     HostFacts, ManifestState, RunningEtcd, Supervisor, Unsupported, variables,
 };
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::machines::ssh::probe::Target;
-use crate::machines::ssh::probe::find_member::FoundMember;
+use crate::machines::ssh::probe::find_supervisor_and_data::FoundMember;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse::{RawDirectory, RawProcess};
@@ -188,11 +188,11 @@ fn redact(facts: &mut HostFacts, wanted: &Values) {
     if let Some(stored) = &mut facts.stored {
         stored.settings.retain(|key, _| matters(key));
         for (key, setting) in &mut stored.settings {
-            setting.value = secret::redacted(key, &setting.value, wanted);
+            setting.value = secret_values::redacted(key, &setting.value, wanted);
         }
     }
     for (key, value) in facts.process.iter_mut().flat_map(|process| &mut process.settings).flatten()
     {
-        *value = secret::redacted(key, value, wanted);
+        *value = secret_values::redacted(key, value, wanted);
     }
 }

@@ -10,7 +10,7 @@ use crate::evidence::etcd_log::EtcdLog;
 use crate::evidence::hosts::{
     DataState, HostFacts, LastStart, RunState, StoredMembers, Supervisor,
 };
-use crate::evidence::secret::is_secret;
+use crate::evidence::secret_values::is_secret;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Answer, Session, question};

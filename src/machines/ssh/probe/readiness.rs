@@ -8,7 +8,7 @@ use crate::config::{Key, Values};
 use crate::evidence::hosts::{
     Certificate, FileState, HostFacts, KeyPair, Reach, Readiness, Supervisor, image_version,
 };
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::machines::script::guard_variables;
 use crate::machines::ssh::probe::disks;
 use crate::machines::ssh::probe::installation::Installation;
@@ -268,7 +268,11 @@ fn flags(facts: &HostFacts, wanted: &StartSettings) -> Option<Vec<String>> {
             &change.map_or_else(|| stored.place_of(&key, None), |change| &change.place).syntax,
         );
         // Use a placeholder, because a secret would be visible in the process list.
-        let value = if [secret::WITHHELD, secret::OTHER].contains(&&*value) { "1" } else { &value };
+        let value = if [secret_values::WITHHELD, secret_values::OTHER].contains(&&*value) {
+            "1"
+        } else {
+            &value
+        };
         let is_tried = is_flag || (change.is_some() && wanted.asked.contains(&key));
         if is_tried && let Some(flag) = key.flag() {
             flags.push((!is_flag && !key.is_known(), format!("--{flag}={value}")));

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::base::finding::Finding;
 use crate::machines::script::{probe_functions, quote};
-use crate::machines::ssh::client::SshClient;
+use crate::machines::ssh::script_runner::SshClient;
 
 /// How long a host may stay silent. It is short, in case a disk hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);

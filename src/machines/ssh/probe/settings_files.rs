@@ -2,7 +2,7 @@
 
 use crate::config::{FileEdit, Key, NotUnderstood, Stored, Write};
 use crate::evidence::hosts::{HostFacts, ManifestState, SettingChange, variables};
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::machines::script::FileWrite;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
@@ -32,7 +32,7 @@ impl Inventory<'_> {
         let writes = changes.iter().map(|SettingChange { key, to, place, .. }| {
             let value = to
                 .as_ref()
-                .map(|to| secrets.get(key).filter(|_| to == secret::WITHHELD).unwrap_or(to));
+                .map(|to| secrets.get(key).filter(|_| to == secret_values::WITHHELD).unwrap_or(to));
             Write { key: key.clone(), value: value.cloned(), place: place.clone() }
         });
         let mut writes: Vec<_> = writes.collect();
@@ -73,7 +73,7 @@ impl Inventory<'_> {
             }
         }
         let has_secret =
-            changes.iter().any(|change| change.to.as_deref() == Some(secret::WITHHELD));
+            changes.iter().any(|change| change.to.as_deref() == Some(secret_values::WITHHELD));
         let is_private = has_secret || own.is_absent() || matches!(own, Installation::Pod { .. });
         let configuration =
             facts.stored.as_ref().filter(|stored| stored.get(&Key::CONFIG_FILE).is_some());

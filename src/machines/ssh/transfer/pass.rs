@@ -3,7 +3,7 @@
 use futures_util::future::try_join;
 
 use crate::base::finding::Finding;
-use crate::machines::ssh::client::Call;
+use crate::machines::ssh::script_runner::Call;
 use crate::machines::ssh::transfer::batch::Batch;
 use crate::machines::ssh::transfer::contents::{Delta, Writer};
 use crate::machines::ssh::transfer::progress::{Meter, Stage};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::apply::session::record::Record;
+use crate::apply::session::last_apply_record::Record;
 use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::model::ClusterModel;

@@ -10,8 +10,8 @@ use crate::config::{Key, Values};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{Certificate, FileState, HostFacts};
 use crate::plan::host_settings::urls;
-use crate::plan::obstacles::Start;
-use crate::plan::obstacles::certificates::{PEER, PEER_CLIENT};
+use crate::plan::start_obstacles::Start;
+use crate::plan::start_obstacles::certificates::{PEER, PEER_CLIENT};
 
 const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
 

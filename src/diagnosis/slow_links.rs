@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::settings::DEFAULT_HEARTBEAT_MILLISECONDS;
-use super::{cpu, disk, finding, listed};
+use super::differing_settings::DEFAULT_HEARTBEAT_MILLISECONDS;
+use super::{cpu, finding, listed, slow_disk};
 use crate::base::amount::latency;
 use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
@@ -114,7 +114,7 @@ fn by_reads(
         let is_calm = leader_changes.in_window() == 0
             && unapplied_entries.least() == 0
             && cpu::is_steady(seen, member)
-            && !disk::is_slow(seen, member);
+            && !slow_disk::is_slow(seen, member);
         member.reads.as_ref().filter(|reads| is_calm && reads.answered() > 1)?.least_wait()
     };
     let of_leader = wait(leader).filter(|_| leader.leader)?;

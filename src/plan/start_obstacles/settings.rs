@@ -4,9 +4,9 @@ use crate::base::finding::Finding;
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Mistake, NotUnderstood, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, SettingChange};
-use crate::evidence::secret;
+use crate::evidence::secret_values;
 use crate::plan::host_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
-use crate::plan::obstacles::{Occasion, Start};
+use crate::plan::start_obstacles::{Occasion, Start};
 use crate::topology::SettingsPolicy;
 
 /// Together with `initial-cluster`, each of these makes etcd exit: "multiple discovery or bootstrap flags are
@@ -120,7 +120,7 @@ pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
         start.values.get(*key) == Some(&own.value)
             && proven(start).is_none_or(|running| running.get(*key) != Some(&own.value))
             && own.place.syntax != Syntax::ConfigFile
-            && ![secret::WITHHELD, secret::OTHER].contains(&&*own.value)
+            && ![secret_values::WITHHELD, secret_values::OTHER].contains(&&*own.value)
             && readiness.rejection.is_none()
     });
     let findings = kept.filter_map(|(key, own)| {

@@ -1,4 +1,4 @@
-//! How a run calls the hook `install`. `plan/installs.rs` says when it is due.
+//! How a run calls the hook `install`. `plan/install_hook.rs` says when it is due.
 //!
 //! ```text
 //! record it -> install -> check the host -> … the step … -> the member runs that version -> delete the record

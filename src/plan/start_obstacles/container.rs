@@ -5,7 +5,7 @@ use crate::config::{Key, Syntax};
 use crate::evidence::hosts::{Compose, HostFacts, Recreation, Standalone, Supervisor, Unsupported};
 use crate::plan::host_settings::{data_dir, names_a_file, wal_dir};
 use crate::plan::job::Job;
-use crate::plan::obstacles::{Occasion, Start};
+use crate::plan::start_obstacles::{Occasion, Start};
 
 const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member with that host in the file";
 const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";

@@ -6,10 +6,10 @@
 //!    └──────────────── do the chore <──────────────┘
 //! ```
 
-use crate::apply::session::conversions::Conversions;
+use crate::apply::session::downgrade_conversions::Conversions;
 use crate::apply::session::evidence::{GatheredEvidence, StartQuestions};
 use crate::apply::session::hooks::HookState;
-use crate::apply::session::install::InstallState;
+use crate::apply::session::install_hook::InstallState;
 use crate::apply::session::reboot::RebootState;
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;

@@ -17,7 +17,7 @@ use crate::evidence::recording::Evidence;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::order::graph;
+use crate::plan::order::what_comes_first;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::UpkeepRequest;
 use crate::plan::{Dependency, Plan, Step};
@@ -128,7 +128,7 @@ impl Planner<'_> {
             ));
         }
         if !defragmentations.is_empty() {
-            steps.splice(0..0, graph::backup(self.plan));
+            steps.splice(0..0, what_comes_first::backup(self.plan));
         }
         for (before, step) in steps.iter_mut().enumerate().skip(1) {
             let reason = "one step at a time, the leader last".into();

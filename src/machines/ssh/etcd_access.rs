@@ -12,9 +12,9 @@ use crate::base::url::{Scheme, Url, Urls};
 use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
 use crate::machines::Terminal;
-use crate::machines::ssh::client::SshClient;
 use crate::machines::ssh::login::Login;
 use crate::machines::ssh::probe::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
+use crate::machines::ssh::script_runner::SshClient;
 use crate::machines::ssh::tunnels::SshTunnels;
 use crate::topology::{SshAccess, Topology};
 

@@ -6,7 +6,7 @@ use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
 use crate::evidence::hosts::{Readiness, Supervisor, Unit, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
-use crate::plan::obstacles::{Occasion, Start, as_warning};
+use crate::plan::start_obstacles::{Occasion, Start, as_warning};
 use crate::safety::known_bugs_of_target;
 
 pub(super) fn exists(start: &Start<'_>) -> Vec<Finding> {

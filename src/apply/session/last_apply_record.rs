@@ -14,7 +14,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::etcd::lock::key_unavailable;
 use crate::evidence::intent::{Intent, Restarted};
-use crate::evidence::scope::Scope;
+use crate::evidence::reviewed_scope::Scope;
 use crate::plan::purpose::Purpose;
 use crate::topology::Hook;
 

@@ -9,7 +9,7 @@ use crate::evidence::hosts::{
 };
 use crate::plan::host_settings::{StartSettings, urls};
 use crate::plan::job::Job;
-use crate::plan::obstacles::Start;
+use crate::plan::start_obstacles::Start;
 
 pub(super) fn starts_etcd(start: &Start<'_>) -> Vec<Finding> {
     Vec::from_iter(would_not_start(start.job, start.facts))

@@ -12,7 +12,7 @@ use crate::evidence::hosts::{
     DataState, HostFacts, Kubelet, LastStart, ManifestState, Reach, RunState, Supervisor,
 };
 use crate::plan::job::Job;
-use crate::plan::obstacles::{
+use crate::plan::start_obstacles::{
     Cause, Obstacle, Occasion, Peer, Start, has_urls, obstacles, occupies_port, peers_accept,
 };
 use crate::topology::Topology;

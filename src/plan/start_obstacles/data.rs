@@ -9,8 +9,8 @@ use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{Container, DataState, HostFacts, Owner, Unit};
 use crate::plan::host_settings::data_dir;
-use crate::plan::obstacles::Start;
 use crate::plan::progress::stale::disks::another_recovery;
+use crate::plan::start_obstacles::Start;
 
 /// Checks that etcd will use the directory that was probed. The other checks and the guards of the scripts
 /// cover only that directory.

@@ -12,7 +12,7 @@ use crate::cli::args::{
 use crate::cli::{file, journals};
 use crate::cluster::observation::LastApply;
 use crate::plan::document::Document;
-use crate::report::commands::{self, is_shown_as_it_is};
+use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 
 /// The topology file of the saved plan that this process applies.
 static FILE_OF_PLAN: OnceLock<String> = OnceLock::new();
@@ -29,17 +29,21 @@ pub(super) fn complete(findings: &mut [Finding]) {
     if let Some(file) = FILE_OF_PLAN.get().cloned().or_else(only_file)
         && Path::new(&file).is_file()
     {
-        commands::complete(findings, &file, &connection_flags());
+        pasteable_commands::complete(findings, &file, &connection_flags());
     } else if let Some(flags) = from_host_flags().filter(|flags| is_shown_as_it_is(flags)) {
         // `adopt` overwrites no file.
         let names = (1..1000).map(|number| format!("cluster-{number}.yaml"));
-        commands::complete_without_file(
+        pasteable_commands::complete_without_file(
             findings,
             names.filter(|name| !Path::new(name).exists()),
             &flags,
         );
     } else if let Some(flags) = endpoint_flags().filter(|flags| is_shown_as_it_is(flags)) {
-        commands::complete_without_file(findings, iter::empty(), &format!("{flags} --hosts"));
+        pasteable_commands::complete_without_file(
+            findings,
+            iter::empty(),
+            &format!("{flags} --hosts"),
+        );
     }
 }
 

@@ -4,7 +4,7 @@ use crate::backend::Etcd;
 use crate::backend::keys::last_apply;
 use crate::base::finding::{Finding, code};
 use crate::evidence::intent::Intent;
-use crate::evidence::scope::Scope;
+use crate::evidence::reviewed_scope::Scope;
 use crate::plan::document::Document;
 
 const DIFFERS: &str =

@@ -17,7 +17,7 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan::order::recipe::{Sequence, sequences};
+use crate::plan::order::steps_of_a_change::{Sequence, sequences};
 use crate::plan::{Dependency, Plan, Step};
 use crate::topology::Topology;
 

@@ -8,7 +8,7 @@ use crate::config::{Credential, Key};
 use crate::evidence::hosts::{Certificate, FileState, KeyPair};
 use crate::evidence::peer_certificates::Lack;
 use crate::plan::host_settings::{files, key_pairs, names_a_file, urls};
-use crate::plan::obstacles::{Start, as_warning};
+use crate::plan::start_obstacles::{Start, as_warning};
 
 pub(super) const PEER: &str = "ETCD_PEER_CERT_FILE";
 const SERVER: &str = "ETCD_CERT_FILE";

@@ -9,7 +9,7 @@ use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::listed;
 use crate::evidence::hosts::{DataState, HostFacts, Starter, Supervisor};
-use crate::plan::obstacles::Cause;
+use crate::plan::start_obstacles::Cause;
 
 /// Members that are down for the same cause.
 #[derive(Debug, Serialize)]

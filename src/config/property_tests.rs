@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use crate::config::fixture::{Host, key, writes};
-use crate::config::systemd::generated::Generator;
+use crate::config::systemd::generated_units::Generator;
 use crate::config::{Files, Pod};
 
 const KUBEADM: &str = include_str!("pod/kubeadm.yaml");

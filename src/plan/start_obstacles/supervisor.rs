@@ -5,8 +5,8 @@ use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
 use crate::plan::job::Job;
-use crate::plan::obstacles::{Occasion, Start, as_warning, container};
 use crate::plan::purpose::Purpose;
+use crate::plan::start_obstacles::{Occasion, Start, as_warning, container};
 use crate::topology::DriverKind;
 
 pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {

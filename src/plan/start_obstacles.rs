@@ -10,10 +10,10 @@ mod container;
 mod data;
 mod disks;
 mod network;
+mod peer_certificates;
 mod program;
 mod settings;
 mod supervisor;
-mod trust;
 
 use std::fmt::Display;
 
@@ -29,9 +29,9 @@ pub(crate) use cause::Cause;
 pub(crate) use container::compose_would_start;
 pub(crate) use disks::{WAL_KIB, block_stop};
 pub(crate) use network::occupies_port;
+pub(crate) use peer_certificates::{Peer, peers_accept};
 pub(crate) use settings::{changes_warning, forced, has_urls, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
-pub(crate) use trust::{Peer, peers_accept};
 
 /// A start or restart to check, with its host in the state that the earlier steps leave behind.
 #[derive(Clone, Copy, Debug)]

@@ -13,7 +13,7 @@ use crate::cluster::learner_in_sync::etcd_would_promote;
 use crate::cluster::member::{Health, MemberId};
 use crate::etcd::endpoint_error::{EndpointError, Presence};
 use crate::etcd::metrics::{Metrics, NO_LEADER};
-use crate::etcd::traffic::{Flow, SILENCE};
+use crate::etcd::peer_traffic::{Flow, SILENCE};
 
 impl ClusterView<'_> {
     pub(super) fn health(&self, listed: &PbMember) -> Health {

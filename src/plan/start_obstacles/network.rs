@@ -9,7 +9,7 @@ use crate::cluster::observation::LiveMember;
 use crate::evidence::hosts::{DataState, Listener, Reach, Supervisor, covers};
 use crate::plan::host_names::listens_everywhere;
 use crate::plan::host_settings::{LISTENERS, urls};
-use crate::plan::obstacles::{Occasion, Start};
+use crate::plan::start_obstacles::{Occasion, Start};
 use crate::topology::MemberSpec;
 
 pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {

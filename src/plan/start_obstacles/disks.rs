@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::finding::Finding;
 use crate::evidence::hosts::{AtBoot, FileSystem, HostFacts, ListedMount};
 use crate::plan::job::Job;
-use crate::plan::obstacles::{Occasion, Start, boot};
+use crate::plan::start_obstacles::{Occasion, Start, boot};
 
 /// Enough for a few files of settings.
 const SMALL_KIB: u64 = 64;
