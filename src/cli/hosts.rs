@@ -76,7 +76,9 @@ impl HostSource<'_> {
     /// The file that `adopt` would write before it has seen the hosts, with the member of `--from-host`.
     fn draft_file(self, live: Option<&Observation>) -> Option<Wanted> {
         let stored = || self.route.stored.as_ref().map(StoredCluster::observation);
-        let mut known = live.cloned().or_else(stored)?;
+        let listed = Observation { members: self.route.listed.clone(), ..Observation::default() };
+        let listed = Some(listed).filter(|listed| !listed.members.is_empty());
+        let mut known = live.cloned().or_else(stored).or(listed)?;
         let own = self.route.own.clone().filter(|own| {
             known.members.iter().all(|member| !member.peer_urls.shares_host(&own.peer_urls))
         });

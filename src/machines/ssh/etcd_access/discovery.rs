@@ -27,6 +27,8 @@ pub(crate) struct Route {
     pub aliases: BTreeMap<MemberId, String>,
     /// The member of that host, if it did not answer for the cluster. The cluster may not list it.
     pub own: Option<LiveMember>,
+    /// Whom a member has listed. It may not answer again.
+    pub listed: Vec<LiveMember>,
     /// What the hosts list, if no member has answered.
     pub stored: Option<StoredCluster>,
 }
@@ -68,7 +70,8 @@ impl Gateway {
             client_urls: etcd.client_urls(),
             ..<_>::default()
         };
-        let mut found = (cluster, gateway.route(host, &own, &listed, &settings).await);
+        let route = gateway.route(host, &own, &listed, &settings).await;
+        let mut found = (cluster, Route { listed: listed.clone(), ..route });
         // A member that was restored by hand is a cluster of one.
         if listed.len() > 1 || (listed.len() == 1 && !reads_hosts) {
             return Ok(found);
@@ -76,9 +79,10 @@ impl Gateway {
         let stored = probe.stored_members(&etcd).await?;
         let Some(own) = stored.own() else { return Ok(found) };
         let is_answered = !listed.is_empty();
-        let (by_peers, members) =
+        let by_peers =
             Box::pin(gateway.ask_peers(stored, &own, &settings, reads_hosts && !is_answered)).await;
-        let lists_own = members.iter().any(|member| member.peer_urls.shares_host(&own.peer_urls));
+        let lists_own =
+            by_peers.1.listed.iter().any(|member| member.peer_urls.shares_host(&own.peer_urls));
         match by_peers {
             _ if is_answered && !lists_own => {}
             (Err(_), route) if found.0.is_ok() => found.1 = route,
@@ -87,14 +91,14 @@ impl Gateway {
         Ok(found)
     }
 
-    /// Asks the members that the hosts have stored, and returns whom they list. Each further host may name more.
+    /// Asks the members that the hosts have stored. Each further host may name more.
     async fn ask_peers(
         &self,
         first: StoredMembers,
         own: &LiveMember,
         settings: &Settings,
         reads_hosts: bool,
-    ) -> (Reached, Vec<LiveMember>) {
+    ) -> Reached {
         let host = first.host.clone();
         let mut read = BTreeSet::from([host.clone()]);
         let mut stored = StoredCluster(vec![first]);
@@ -129,10 +133,11 @@ impl Gateway {
                 };
                 let route = Route {
                     own: Some(own.clone()),
+                    listed,
                     stored,
                     ..self.route(&host, own, &all, settings).await
                 };
-                return ((cluster, route), listed);
+                return (cluster, route);
             }
             let copies = unread.into_iter().map(|url| self.stored_at(url));
             stored.0.extend(join_all(copies).await.into_iter().flatten());
