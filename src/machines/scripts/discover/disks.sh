@@ -8,7 +8,10 @@ file_systems() {
     [ ! -e "$place" ] || [ -w "$place" ] || echo read-only
     while [ ! -d "$place/" ] && [ -n "$place" ]; do place=${place%/*}; done
     [ -w "$place/" ] || echo read-only
-    stat --printf 'device %d\npoint %m\n' "$place/"
+    stat -c 'device %d' "$place/"
+    # stat passes over a bind mount within one file system.
+    point=$(findmnt -n -f -o TARGET -T "$place/" 2>/dev/null) || point=$(stat -c %m "$place/")
+    printf 'point %s\n' "$point"
     stat -f -c 'room %S %b %f %a %c %d' "$place/"
   done
 }
