@@ -40,7 +40,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
         let finding = difference(&format!("`{name}`"), values);
         Some(finding?.detail(SOURCES))
     });
-    [early_elections(seen), quotas(seen), clocks(seen), own_clock(seen)]
+    [early_elections(seen), quotas(seen), clocks(seen), own_clock(seen), shared_name(seen)]
         .into_iter()
         .chain(differences)
         .flatten()
@@ -57,6 +57,17 @@ fn difference(what: &str, values: impl Iterator<Item = (String, String)>) -> Opt
         groups.iter().map(|(value, members)| format!("{value} on {}", listed(members))).collect();
     let message = format!("{what} differs: {}", groups.join("; "));
     (groups.len() > 1).then(|| Finding::warning("W0725", message).help(SAME_HELP))
+}
+
+/// etcd tells members apart by their ids, and lets a copied settings file pass.
+fn shared_name(seen: &Examination) -> Option<Finding> {
+    seen.members.iter().find_map(|member| {
+        let alike = seen.members.iter().filter(|other| other.name == member.name);
+        let hosts: Vec<_> = alike.map(|other| other.host.as_str()).collect();
+        let message = format!("the members on {} are all named {member}", listed(&hosts));
+        let help = "give each its own `ETCD_NAME`, and keep the path of its data";
+        (hosts.len() > 1).then(|| Finding::warning("W0725", message).help(help))
+    })
 }
 
 fn quotas(seen: &Examination) -> Option<Finding> {

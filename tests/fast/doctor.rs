@@ -187,3 +187,12 @@ fn free_pages_need_action_in_a_large_file() {
     assert_eq!(free(100, 90), ["note: most of the database file is free on m1"]);
     assert_eq!(free(500, 300), ["problem: most of the database file is free on m1"]);
 }
+
+#[test]
+fn a_name_that_two_members_have_is_noted() {
+    let mut measured = recorded("idle-3.5");
+    measured["members"][1]["name"] = measured["members"][0]["name"].clone();
+    assert!(verdicts(measured.clone()).concat().contains("are all named"));
+    measured["members"][1]["name"] = "other".into();
+    assert!(!verdicts(measured).concat().contains("are all named"));
+}
