@@ -63,6 +63,8 @@ struct JsonLine {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Weight {
+    /// etcd itself calls it information.
+    Routine,
     Remark,
     Failure,
     Fatal,
@@ -80,8 +82,8 @@ impl EtcdLog {
             all.extend(lines.iter().skip(begin.max(signal).unwrap_or_default()).cloned());
         }
         all.retain(|(weight, text)| {
-            *weight == Weight::Fatal
-                || !(was_asked_to_stop || text.is_empty() || has_any(text, &NOISE))
+            let is_noise = *weight == Weight::Routine || text.is_empty() || has_any(text, &NOISE);
+            *weight == Weight::Fatal || !(was_asked_to_stop || is_noise)
         });
         let gravest = all.iter().map(|(weight, _)| *weight).max();
         let mut messages = Vec::new();
@@ -93,6 +95,12 @@ impl EtcdLog {
         }
         let is_fatal = gravest == Some(Weight::Fatal);
         Self { messages, was_asked_to_stop: was_asked_to_stop && !is_fatal, is_fatal }
+    }
+
+    /// For a unit that requires another, which has failed.
+    pub(crate) fn of_dependency(unit: &str) -> Self {
+        let message = format!("it requires `{unit}`, and that dependency has failed");
+        Self { messages: vec![message.into()], was_asked_to_stop: false, is_fatal: true }
     }
 }
 
@@ -106,6 +114,7 @@ fn read_line(line: &str) -> (Weight, String) {
             let weight = match (&*level, &error) {
                 ("fatal" | "panic", _) => Weight::Fatal,
                 ("error", _) | ("warn", Some(_)) => Weight::Failure,
+                ("info" | "debug", None) => Weight::Routine,
                 _ => Weight::Remark,
             };
             (weight, [msg].into_iter().chain(error).collect::<Vec<_>>().join(": "))

@@ -117,3 +117,41 @@ fn a_client_port_is_closed_only_if_others_are_open() {
         assert_eq!(problems(&evidence).contains("W0733: h3 runs"), is_told);
     }
 }
+
+#[test]
+fn a_wrong_address_is_corrected_on_the_host() {
+    let mut evidence = recorded("debian.stopped");
+    let settings = &mut evidence["evidence"]["reports"][1]["facts"]["stored"]["settings"];
+    settings["ETCD_LISTEN_PEER_URLS"]["value"] = "https://10.77.0.21:2380".into();
+    let told = problems(&evidence);
+    assert!(told.contains("the host's own address") && !told.contains("listenPeerURLs"), "{told}");
+}
+
+#[test]
+fn a_listener_without_tls_is_named() {
+    let mut evidence = recorded("debian.listens-elsewhere");
+    let settings = &mut evidence["evidence"]["reports"][1]["facts"]["process"]["settings"];
+    settings["ETCD_LISTEN_PEER_URLS"] = "http://10.77.0.12:2380".into();
+    let told = problems(&evidence);
+    assert!(told.contains("write `https` in that URL"), "{told}");
+}
+
+#[test]
+fn an_etcd_that_is_too_old_gives_way_to_that_of_its_peers() {
+    let mut evidence = recorded("debian.failing-wrapper");
+    let report = &mut evidence["evidence"]["reports"][1];
+    report["facts"]["readiness"]["version"] = "3.6.16".into();
+    report["lastStart"]["log"]["messages"] = json!(["cluster cannot be downgraded"]);
+    let told = problems(&evidence);
+    assert!(told.contains("3.6.16 is installed") && told.contains("install etcd 3.7.3"), "{told}");
+}
+
+/// Without a quorum, h2 is the only peer of h1 that runs.
+#[test]
+fn a_peer_that_has_lost_its_settings_proves_nothing_about_certificates() {
+    let mut evidence = mixed("debian.no-settings", 3, "debian.stopped");
+    evidence["evidence"]["live"] = Value::Null;
+    evidence["evidence"]["reports"][2]["facts"]["process"] = Value::Null;
+    let told = problems(&evidence);
+    assert!(told.contains("lost the settings of h2") && !told.contains("certificate"), "{told}");
+}

@@ -45,6 +45,7 @@ const PATTERNS: &[(Cause, &[&str])] = &[
     ),
     (Cause::Settings, &["verify flags", "verifying flags", "flag provided", "invalid value"]),
     (Cause::Settings, &["invalid boolean", "environment file", "conflicting environment"]),
+    (Cause::Supervisor, &["dependency has failed", "descriptor limit", "too many open files"]),
 ];
 
 /// The cause that a log names, with the message that names it.

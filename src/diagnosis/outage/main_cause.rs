@@ -7,10 +7,11 @@ use crate::base::text::{Text, shortened};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
-use crate::config::Mistake;
+use crate::config::{Key, Mistake};
 use crate::evidence::hosts::{
     DataState, HostFacts, Kubelet, LastStart, ManifestState, Reach, RunState, Supervisor,
 };
+use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{
     Cause, Obstacle, Occasion, Peer, Start, has_urls, obstacles, occupies_port, peers_accept,
@@ -79,7 +80,7 @@ impl MemberOnHost<'_> {
     pub(crate) fn fault(&self) -> Fault {
         let runs = !self.last_start.state.has_ended();
         let by_facts = if runs { self.of_process() } else { self.of_start() };
-        let mut fault = by_facts.unwrap_or_else(|| self.by_last_start());
+        let mut fault = by_facts.unwrap_or_else(|| self.with_other_version(self.by_last_start()));
         fault.evidence.extend(self.last_words(fault.cause));
         Fault { runs, ..fault }
     }
@@ -102,8 +103,10 @@ impl MemberOnHost<'_> {
             awaits_install,
         };
         let mut found = obstacles(&start);
-        // If some peers accept it, the fault is with the others.
-        let distrust = self.peers.iter().map(|(name, facts)| {
+        // If some peers accept it, the fault is with the others. One that has lost its settings accepts nobody.
+        let witnesses =
+            self.peers.iter().filter(|(_, it)| it.settings().is_none_or(|it| has_urls(&it)));
+        let distrust = witnesses.map(|(name, facts)| {
             let peer = Peer { name: name.clone(), facts, values: facts.settings()? };
             peers_accept(&start, &[peer])
         });
@@ -252,11 +255,32 @@ impl MemberOnHost<'_> {
         if !self.has_settings() && self.facts.running().is_some_and(|values| !has_urls(values)) {
             return with(Cause::Settings);
         }
-        with(Cause::Certificates)
+        self.of_schemes()
+            .or_else(|| with(Cause::Certificates))
             .or_else(|| with(Cause::Network))
             .or_else(|| self.of_listeners())
             .or_else(|| with(Cause::FullDisk))
             .or_else(|| with(Cause::UnwritableDisk))
+    }
+
+    /// The port is open, but one side speaks TLS and the other does not.
+    fn of_schemes(&self) -> Option<Fault> {
+        let (values, member) = (self.facts.running()?, self.job.live.as_ref()?);
+        for (advertised, setting) in [
+            (&member.peer_urls, "ETCD_LISTEN_PEER_URLS"),
+            (&member.client_urls, "ETCD_LISTEN_CLIENT_URLS"),
+        ] {
+            let (url, listeners) = (advertised.first()?, urls(values, &Key::named(setting)));
+            let at_port = || listeners.iter().filter(|own| own.port() == url.port());
+            if let Some(own) = at_port().next()
+                && at_port().all(|own| own.scheme() != url.scheme())
+            {
+                let evidence = format!("`{setting}` has `{own}`, but it is called at `{url}`");
+                let fault = Fault::new(Cause::Address, vec![self.at_host(&evidence)]);
+                return Some(fault.repaired_by(format!("write `{}` in that URL", url.scheme()?)));
+            }
+        }
+        None
     }
 
     /// The checks of a start expect that connections to the member are refused.
@@ -322,6 +346,20 @@ impl MemberOnHost<'_> {
         };
         let is_from_facts = state.has_ended();
         Fault { is_from_facts, repair: repair.map(Text::from), ..Fault::new(cause, Vec::new()) }
+    }
+
+    /// Two minor versions may run side by side, so only a failed start shows that the cluster or the data is past that.
+    fn with_other_version(&self, fault: Fault) -> Fault {
+        let running = self.members.iter().filter_map(|member| member.version).min();
+        let Some((installed, needed)) = self.facts.readiness.version.zip(running) else {
+            return fault;
+        };
+        if fault.cause != Cause::Program || installed.minor == needed.minor {
+            return fault;
+        }
+        let evidence = format!("etcd {installed} is installed, and its peers run {needed}");
+        Fault::new(Cause::Program, vec![self.at_host(&evidence)])
+            .repaired_by(format!("install etcd {needed} there"))
     }
 
     /// As in "`etcd.service` failed 4 min ago: invalid value".

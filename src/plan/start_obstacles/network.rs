@@ -26,14 +26,13 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
         for url in &urls(start.values, key) {
             if apart.is_none() && !facts.machine.has_address(url.host()) {
                 let problem = format!("`{key}` has `{url}`, which is not an address of this host");
-                let help = "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`";
                 let mut advertised = start.job.live.iter().flat_map(|live| &live.peer_urls);
-                let help = if start.occasion != Occasion::AsPlanned
-                    && advertised.any(|it| it.host() == url.host())
-                {
+                let help = if start.occasion == Occasion::AsPlanned {
+                    "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`"
+                } else if advertised.any(|it| it.host() == url.host()) {
                     "give the host its old address back, or write the member's new URLs into the topology file"
                 } else {
-                    help
+                    "write the host's own address into that setting"
                 };
                 findings.push(start.refusal(problem).help(help));
             }

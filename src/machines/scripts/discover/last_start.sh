@@ -22,6 +22,9 @@ start_of_unit() {
   as_seconds changed "$(TZ=UTC property StateChangeTimestamp)"
   began=$(as_seconds began "$(TZ=UTC property ExecMainStartTimestamp)")
   echo "$began"
+  for other in $(property Requires) $(property BindsTo); do
+    ! systemctl -q is-failed -- "$other" 2>/dev/null || printf 'failed-dependency %s\n' "$other"
+  done
   id=$(property InvocationID)
   if [ -n "$id" ]; then
     journalctl -q -a -o cat -n $LINES_READ "INVOCATION_ID=$id" + "_SYSTEMD_INVOCATION_ID=$id"

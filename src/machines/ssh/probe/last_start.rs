@@ -111,7 +111,11 @@ impl Session<'_> {
         let lines = |answer: &Answer| answer.all("log").collect::<Vec<_>>().join("\n");
         let mut sources = vec![lines(answer), answer.get("error").unwrap_or_default().to_owned()];
         sources.extend((number(file, "modified") >= number(answer, "began")).then(|| lines(file)));
-        let log = EtcdLog::read(&sources, secrets);
+        let (state, log) = match unit.get("failed-dependency") {
+            // systemd does not try to start etcd, so its state and its log are those of an earlier start.
+            Some(other) if state.has_ended() => (RunState::Failed, EtcdLog::of_dependency(other)),
+            _ => (state, EtcdLog::read(&sources, secrets)),
+        };
         let state = match process.get("state") {
             Some("T" | "t") => RunState::Suspended,
             // Somebody has started etcd outside of its supervisor.
