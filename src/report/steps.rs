@@ -57,6 +57,9 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
             format!("remove {member}, and disarm its alarms")
         }
         Op::Remove => format!("remove {member}"),
+        Op::Start { at, .. } if !is_in_urls(plan, step, &at.host) => {
+            format!("start {member} on {}", code(&at.host))
+        }
         Op::Start { .. } => format!("start {member}"),
         Op::Stop { .. } => format!("stop {member}"),
         Op::Restart { version: Some(version), .. } if !runs(Some(version)) => {
@@ -93,6 +96,12 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     }
     let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
     format!("{what}{by_hand}").into()
+}
+
+/// If not, the host is from `host.address`, which is easily forgotten when an entry is edited.
+fn is_in_urls(plan: &Plan, step: &Step, host: &str) -> bool {
+    let Some(entry) = plan.topology.member(&step.action.member) else { return true };
+    entry.peer_urls.iter().chain(&entry.client_urls).any(|url| url.host() == host)
 }
 
 /// What was measured of a member's database. After a compaction, the expected size is only a guess. Otherwise it is the

@@ -66,6 +66,11 @@ impl Names {
                 names.add(&own.host);
             }
         }
+        for step in &plan.steps {
+            if let Op::Start { at, .. } = step.op() {
+                names.add(&at.host);
+            }
+        }
         names.add(&plan.base.cluster_id.to_string());
         names
     }
