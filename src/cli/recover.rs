@@ -13,6 +13,7 @@ use crate::cli::output::Results;
 use crate::cli::plan::print;
 use crate::cli::{Exit, block_on, file, until_interrupted};
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
 use crate::cluster::survey::{Backup, Survey};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::remains::Remains;
@@ -49,7 +50,9 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         format!("To perform it: `{}`", command_line(&["apply", &out.to_string_lossy()], &left_out))
     } else {
         let again = command_line(&["recover"], &[]);
-        format!("This plan is not saved. To save it for `apply`: `{again} -o recovery.json`")
+        let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
+        let id = if restores { ", and the next one has another cluster id" } else { "" };
+        format!("This plan is not saved{id}. To save one for `apply`: `{again} -o recovery.json`")
     };
     if plan.applyable && args.output.format == Format::Text {
         console.note(next);

@@ -143,6 +143,9 @@ impl File {
 
     fn policy(&mut self, live: &Observation, syncs_settings: bool) {
         let is_even = live.standing().voters.is_multiple_of(2);
+        if !syncs_settings && !live.serves() {
+            self.line("# Without a quorum, policy.syncSettings is left out. To get it, adopt the cluster again later.");
+        }
         if syncs_settings || is_even {
             self.line("policy:");
         }

@@ -1,7 +1,7 @@
 //! What `apply` asks the operator before it changes anything.
 
 use crate::base::finding::Finding;
-use crate::cli::args::Apply;
+use crate::cli::args::{Apply, command_line};
 use crate::cli::console::Console;
 use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
@@ -110,5 +110,6 @@ fn ask(question: &str, answer: &str, console: Console) -> Result<(), Finding> {
     if typed.as_deref() == Some(answer) {
         return Ok(());
     }
-    Err(Finding::error("E0007", "cancelled: the answer did not match; nothing was changed"))
+    Err(Finding::error("E0007", "cancelled: the answer did not match; nothing was changed")
+        .detail(format!("the command was `{}`", command_line(&["apply"], &[]))))
 }
