@@ -43,11 +43,13 @@ fn broken_disks_are_refused(layout: &Layout) {
     run(3, "umount /etc/default");
     let data = layout.data_dir;
     for (source, options, words) in [
-        ("LABEL=gone", "nofail", "no such disk"),
-        ("/srv", "bind", "another disk"),
-        ("/.drives/data/folder", "bind,noauto", "noauto"),
+        ("LABEL=gone", "auto nofail", "no such disk"),
+        ("/srv", "auto bind", "another disk"),
+        ("data", "xfs nofail", "another type"),
+        ("/.drives/data/folder", "auto bind,ro", "read-only"),
+        ("/.drives/data/folder", "auto bind,noauto", "noauto"),
     ] {
-        run(3, &format!("echo {source} {data} auto {options} >/etc/fstab"));
+        run(3, &format!("echo {source} {data} {options} >/etc/fstab"));
         refused("--reboot h3", words);
     }
     run(3, "sed -i s/,noauto// /etc/fstab");

@@ -55,4 +55,8 @@ pub(crate) enum AtBoot {
     Missing,
     /// The line has `noauto`, or the unit is not enabled.
     Manual,
+    /// It expects another type of file system than the one that is mounted now.
+    WrongType,
+    /// It has the option `ro`.
+    ReadOnly,
 }

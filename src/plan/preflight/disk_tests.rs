@@ -53,6 +53,8 @@ fn a_member_joins_on_the_disk_of_the_next_boot() {
         (true, AtBoot::Other, Some("E0563")),
         (true, AtBoot::Manual, Some("W0563")),
         (false, AtBoot::Missing, Some("W0563")),
+        (true, AtBoot::WrongType, Some("W0563")),
+        (true, AtBoot::ReadOnly, Some("W0563")),
         (true, AtBoot::Mounts, None),
     ] {
         let mut bed = Bed::replacement();

@@ -139,7 +139,11 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
             (true, AtBoot::Manual) => {
                 ("was mounted by hand: it has `noauto`, or its unit is not enabled", boots)
             }
-            (false, AtBoot::Missing | AtBoot::Manual) => ("is not mounted", false),
+            (true, AtBoot::WrongType) => {
+                ("cannot be mounted again, because its file system has another type", boots)
+            }
+            (true, AtBoot::ReadOnly) => ("is mounted read-only by the next boot", boots),
+            (false, _) => ("is not mounted", false),
         };
         let finding = finding(is_certain)
             .detail(format!("`{file}` has `{source}` for `{point}`"))

@@ -48,17 +48,21 @@ mount_point() {
   is_manual=
   if [ -n "$file" ]; then
     source=$(sed -n 's/^What *= *//p' "$file")
+    type=$(sed -n 's/^Type *= *//p' "$file")
+    options=$(sed -n 's/^Options *= *//p' "$file")
     starts_at_boot "${file##*/}" || is_manual=yes
   elif [ -n "$source" ]; then
     file=/etc/fstab
-    case ,$(at_point --fstab -f -o OPTIONS), in *,x-systemd.automount,*) ;; *,noauto,*) is_manual=yes ;; esac
+    type=$(at_point --fstab -f -o FSTYPE)
+    options=$(at_point --fstab -f -o OPTIONS)
+    case ,$options, in *,x-systemd.automount,*) ;; *,noauto,*) is_manual=yes ;; esac
   else
     [ -z "$now" ] || printf 'unlisted %s\n' "$point"
     return
   fi
   printf 'point %s\nfile %s\nsource %s\n' "$point" "$file" "$source"
   [ -z "$now" ] || echo mounted
-  if [ -n "$is_manual" ] && ! is_mounted_on_demand; then echo 'next manual'; else printf 'next %s\n' "$(next_disk)"; fi
+  if [ -n "$is_manual" ] && ! is_mounted_on_demand; then echo 'next manual'; else printf 'next %s\n' "$(next_mount)"; fi
   # A bind mount is only as good as the mount of its source.
   [ ! -d "$source" ] || [ -n "${is_bound:-}" ] || is_bound=yes mounts "$source"
 }
@@ -69,6 +73,19 @@ is_mounted_on_demand() {
     case $other in *.target) ;; *) ! starts_at_boot "$other" || return 0 ;; esac
   done
   grep -hsE '^[^#]*\<mount ' /etc/rc.local /etc/systemd/system/*.service /etc/systemd/system/*.d/*.conf | grep -qF "$point"
+}
+
+# Only the usual types are compared, because others have several names.
+next_mount() {
+  next=$(next_disk)
+  case ,$options, in *,bind,* | *,rbind,*) type=none ;; esac
+  case $next:${now%% *}:$type:,$options, in
+  mounts:ext?:xfs:* | mounts:ext?:btrfs:* | mounts:xfs:ext?:* | mounts:xfs:btrfs:*) echo wrongtype ;;
+  mounts:btrfs:ext?:* | mounts:btrfs:xfs:*) echo wrongtype ;;
+  mounts::* | *,ro*,rw,*) echo "$next" ;;
+  mounts:*,ro,*) echo readonly ;;
+  *) echo "$next" ;;
+  esac
 }
 
 # Compares the source with what is mounted. btrfs and network file systems show no device, and pass.
