@@ -12,7 +12,6 @@
     clippy::unwrap_used,
     clippy::print_stdout,
     clippy::indexing_slicing,
-    clippy::string_slice,
     dead_code,
     reason = "a benchmark may panic, prints its figures, and shares modules with the tests"
 )]
