@@ -104,7 +104,12 @@ const STORIES: &[Story] = &[
         by_default: &[DEBIAN],
         by_name: &[STATIC_PODS, COMPOSE],
     },
-    Story { name: "jump-host", run: tunnels::story, by_default: &[KUBESPRAY], by_name: &[DEBIAN] },
+    Story {
+        name: "jump-host",
+        run: tunnels::story,
+        by_default: &[],
+        by_name: &[KUBESPRAY, DEBIAN],
+    },
     Story { name: "ssh-faults", run: tunnels::faults, by_default: &[], by_name: &[DEBIAN] },
     Story {
         name: "from-host",
@@ -243,8 +248,8 @@ const STORIES: &[Story] = &[
     Story {
         name: "refusals",
         run: refusals::run,
-        by_default: &[RPM],
-        by_name: &[HARD_WAY, CONFIG_FILE, STATIC_PODS],
+        by_default: &[],
+        by_name: &[RPM, HARD_WAY, CONFIG_FILE, STATIC_PODS],
     },
     Story {
         name: "settings",
