@@ -10,8 +10,6 @@
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
-    clippy::indexing_slicing,
-    clippy::string_slice,
     reason = "a benchmark may panic, and prints its figures"
 )]
 
