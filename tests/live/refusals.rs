@@ -72,11 +72,7 @@ impl Stage {
                 let joined = |it: &LiveMember| it.health == Health::Healthy;
                 return self.until(|live| live.members.iter().all(joined)).await;
             }
-            "addLearner" => {
-                // Within the same second, the same URLs would produce the same member id.
-                sleep(Duration::from_millis(1100)).await;
-                MemberCall::AddLearner { peer_urls: peer_urls() }
-            }
+            "addLearner" => MemberCall::AddLearner { peer_urls: peer_urls() },
             "promote" => MemberCall::Promote,
             "remove" => MemberCall::Remove,
             "updatePeerURLs" => MemberCall::UpdatePeerUrls { peer_urls: peer_urls() },
@@ -95,6 +91,10 @@ impl Stage {
         };
         let told = told.replace("etcdserver: ", "");
         assert!(told.starts_with(expected), "{}: {line}\n{told}", self.servers.program.version);
+        if words[0] == "addLearner" && told == "done" {
+            // Within the same second, the same URLs would produce the same member id.
+            sleep(Duration::from_millis(1100)).await;
+        }
     }
 
     async fn call(&self, member: &Name, call: &MemberCall) -> Result<(), Finding> {
