@@ -222,7 +222,7 @@ impl Checkup {
             if healthy == 1 { "s" } else { "" }
         );
         match healthy.checked_sub(standing.quorum()) {
-            Some(0) if healthy == voters => format!(" {serve}, and no voter can fail."),
+            Some(0) if healthy == voters => " The cluster has no voter to spare.".to_owned(),
             _ if healthy == voters => String::new(),
             None => format!(" There is no quorum: {serve}."),
             Some(0) => format!(" {serve}, and one more failure stops the cluster."),
