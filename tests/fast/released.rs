@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use etcdplan::observation::LastApply;
 use etcdplan::survey::Disk;
@@ -61,7 +62,8 @@ fn unfinished_applies_are_continued() {
         ("move", "move.yaml"),
     ];
     let of = |release| requests.map(|request| (release, request));
-    for (release, (name, request)) in [of("eb94a4a"), of("08b7438"), of("6e237da")].concat() {
+    for (release, (name, request)) in ["eb94a4a", "08b7438", "6e237da", "e5c277f0"].map(of).concat()
+    {
         let release = Path::new("tests/released").join(release);
         let file = |folder| release.join(format!("{folder}/unfinished-{name}.json"));
         let command =
@@ -94,43 +96,57 @@ fn what_08b7438_left_of_a_downgrade_and_of_its_hooks_is_finished() {
     assert!(plan("hooks", "out-of-service").contains("[W0424]"));
 }
 
-/// The first release with change ids, reboots, `extends` and the record of settings.
-const WITH_CHANGE_IDS: &str = "tests/released/6e237da";
+/// The releases with change ids, reboots, `extends` and the record of settings.
+const WITH_CHANGE_IDS: [Release; 2] = [Release("6e237da"), Release("e5c277f0")];
 
-/// Its plans that change or remove a recorded value, other than a secret's.
+/// The plans of 6e237da that change or remove a recorded value, other than a secret's. Their ids lack the old value.
 const CHANGE_A_RECORDED_VALUE: [&str; 2] = ["settings-changed", "settings-removed"];
 
-fn saved_plan(name: &str) -> Value {
-    json(format!("{WITH_CHANGE_IDS}/plans/{name}.json"))
-}
+#[derive(Clone, Copy, Debug)]
+struct Release(&'static str);
 
-/// The arguments with which each plan was made from a recording, by the plan's name.
-fn requests() -> BTreeMap<String, String> {
-    let text = fs::read_to_string(format!("{WITH_CHANGE_IDS}/requests.txt")).unwrap();
-    let lines = text.lines().map(|line| line.split_once(": ").unwrap());
-    lines.map(|(name, arguments)| (name.to_owned(), arguments.to_owned())).collect()
-}
+impl Release {
+    fn folder(self) -> PathBuf {
+        Path::new("tests/released").join(self.0)
+    }
 
-fn plan_today(arguments: &str) -> Value {
-    let line = format!("etcdplan plan --format json {arguments} 2>/dev/null");
-    let told = sessions::run(Path::new(WITH_CHANGE_IDS), &line);
-    serde_json::from_str(told.rsplit_once("exit code ").unwrap().0).expect(&told)
+    fn saved_plan(self, name: &str) -> Value {
+        json(self.folder().join(format!("plans/{name}.json")))
+    }
+
+    /// The arguments with which each plan was made from a recording, by the plan's name.
+    fn requests(self) -> BTreeMap<String, String> {
+        let text = fs::read_to_string(self.folder().join("requests.txt")).unwrap();
+        let lines = text.lines().map(|line| line.split_once(": ").unwrap());
+        lines.map(|(name, arguments)| (name.to_owned(), arguments.to_owned())).collect()
+    }
+
+    fn plan_today(self, arguments: &str) -> Value {
+        let line = format!("etcdplan plan --format json {arguments} 2>/dev/null");
+        let told = sessions::run(&self.folder(), &line);
+        serde_json::from_str(told.rsplit_once("exit code ").unwrap().0).expect(&told)
+    }
 }
 
 /// An open pull request holds the id of its review.
 #[test]
 fn change_ids_stay() {
-    for (name, arguments) in requests() {
-        if !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
-            assert_eq!(plan_today(&arguments)["changeID"], saved_plan(&name)["changeID"], "{name}");
+    for release in WITH_CHANGE_IDS {
+        for (name, arguments) in release.requests() {
+            if release.0 != "6e237da" || !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
+                let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
+                assert_eq!(today["changeID"], saved["changeID"], "{release:?}: {name}");
+            }
         }
     }
 }
 
 #[test]
 fn a_change_of_a_recorded_value_has_a_new_id() {
+    let release = Release("6e237da");
     for name in CHANGE_A_RECORDED_VALUE {
-        let (today, saved) = (plan_today(&requests()[name]), saved_plan(name));
+        let (today, saved) =
+            (release.plan_today(&release.requests()[name]), release.saved_plan(name));
         assert_eq!(today["requires"], saved["requires"], "{name}");
         assert_ne!(today["changeID"], saved["changeID"], "{name}");
     }
@@ -140,7 +156,8 @@ fn a_change_of_a_recorded_value_has_a_new_id() {
 #[test]
 fn a_plan_that_has_lost_its_change_id_is_intact() {
     let copy = tempfile::NamedTempFile::new().unwrap();
-    for file in samples("plans").iter().filter(|file| file.starts_with(WITH_CHANGE_IDS)) {
+    let has_ids = |file: &&PathBuf| WITH_CHANGE_IDS.iter().any(|it| file.starts_with(it.folder()));
+    for file in samples("plans").iter().filter(has_ids) {
         let mut plan = json(file);
         let id = plan.as_object_mut().unwrap().remove("changeID");
         assert_eq!(plan["applyable"], id.is_some(), "{file:?}");
@@ -152,10 +169,12 @@ fn a_plan_that_has_lost_its_change_id_is_intact() {
 
 #[test]
 fn shared_files_are_merged_as_they_were() {
-    let (today, saved) = (plan_today(&requests()["extends"]), saved_plan("extends"));
-    assert_eq!(today["topology"], saved["topology"]);
-    let inherited = serde_json::json!({ "ETCD_LOG_LEVEL": "warn", "ETCD_MAX_WALS": "7" });
-    assert_eq!(today["topology"]["members"][0]["host"]["env"], inherited);
+    for release in WITH_CHANGE_IDS {
+        let today = release.plan_today(&release.requests()["extends"]);
+        assert_eq!(today["topology"], release.saved_plan("extends")["topology"]);
+        let inherited = serde_json::json!({ "ETCD_LOG_LEVEL": "warn", "ETCD_MAX_WALS": "7" });
+        assert_eq!(today["topology"]["members"][0]["host"]["env"], inherited);
+    }
 }
 
 #[test]
@@ -165,17 +184,66 @@ fn unfinished_reboots_and_changes_of_settings_are_continued() {
         steps.filter(|step| step["kind"] == "restart").map(|step| step["member"].clone()).collect()
     };
     // Each run has finished one member. The restart during which a run was killed is repeated.
-    for (begun, recording, request) in [
+    let runs = [
         ("unfinished-reboot", "unfinished-reboot", "reboot.yaml --reboot all"),
         ("settings-changed", "unfinished-settings", "settings-changed.yaml"),
         ("settings-changed", "killed-settings", "settings-changed.yaml"),
-    ] {
-        let rest =
-            plan_today(&format!("--live recordings/{recording}.json -f topologies/{request}"));
-        let begun = saved_plan(begun);
-        assert_eq!(restarted(&rest), restarted(&begun)[1..], "{recording}");
-        assert_eq!(rest["requires"]["reboot"].is_null(), begun["requires"]["reboot"].is_null());
+    ];
+    for release in WITH_CHANGE_IDS {
+        for (begun, recording, request) in runs {
+            let rest = release
+                .plan_today(&format!("--live recordings/{recording}.json -f topologies/{request}"));
+            let begun = release.saved_plan(begun);
+            assert_eq!(restarted(&rest), restarted(&begun)[1..], "{release:?}: {recording}");
+            assert_eq!(rest["requires"]["reboot"].is_null(), begun["requires"]["reboot"].is_null());
+        }
     }
+}
+
+/// Lets the job `apply` of the action read the comment in `$COMMENT`, and prints what it then knows.
+const READ_COMMENT: &str = r#"
+set -euo pipefail
+for script in job clusters comment rollout apply; do source "action/$script.sh"; done
+forge_account() { echo bot; }
+forge_comments() { jq --raw-input --slurp '{id: 1, body: ., author: "bot", updated: "2026-01-01"}' "$COMMENT"; }
+forge_client=jq ETCDPLAN_CI_TOKEN=unused paths=(clusters) run_id=13 number=1 merged_at=2026-01-02
+last_commit=$(sed -n 's/^Planned for commit \([0-9a-f]*\) .*/\1/p' "$COMMENT")
+log_in
+read_review
+for file in "${commented_files[@]}"; do echo "$file ${reviewed[$file]} ${finished[$file]:-open}"; done
+echo "down: $down_before"
+for question in has_plan is_marked_by_another_run has_unfinished_job has_cluster_without_result was_applied_by_old_release; do
+  if $question; then echo $question; fi
+done
+"#;
+
+/// A pull request may be planned, merged and re-run under three different releases.
+#[test]
+fn the_action_reads_the_markers_and_the_result_of_a_comment() {
+    let folder = Release("e5c277f0").folder();
+    let read = |name: &str| {
+        let work = tempfile::tempdir().unwrap();
+        let mut bash = Command::new("bash");
+        bash.args(["-c", READ_COMMENT]).env("work", work.path()).env_remove("ETCDPLAN_CI_NAME");
+        let ended =
+            bash.env("COMMENT", folder.join(format!("comments/{name}.md"))).output().unwrap();
+        assert!(ended.status.success(), "{ended:?}");
+        String::from_utf8(ended.stdout).unwrap()
+    };
+    let known = |[first, second]: [&str; 2], rest: &str| {
+        format!(
+            "clusters/first.yaml 22e2edd0c7ce549d5de867a68dd4237e {first}\n\
+             clusters/second.yaml 31c8864525297240a909918e53cfdf99 {second}\n{rest}"
+        )
+    };
+    let marked = "down: b9cc57f8fd18b1d7\nhas_plan\nis_marked_by_another_run\n";
+    assert_eq!(
+        read("planned"),
+        known(["open"; 2], "down: \nhas_plan\nhas_cluster_without_result\n")
+    );
+    let unfinished = format!("{marked}has_unfinished_job\nhas_cluster_without_result\n");
+    assert_eq!(read("failed"), known(["unchanged", "open"], &unfinished));
+    assert_eq!(read("applied"), known(["unchanged", "applied"], marked));
 }
 
 #[test]

@@ -114,7 +114,7 @@ async fn the_counts_are_those_of_etcd_and_no_value_is_shown() {
 }
 
 /// The path of every field, with the elements of a list merged, and the round trips to all peers.
-fn fields(value: &Value, path: &str) -> BTreeSet<String> {
+pub(crate) fn fields(value: &Value, path: &str) -> BTreeSet<String> {
     let inner: Vec<_> = match value {
         Value::Object(by_peer) if path.ends_with("/roundTrips") => {
             by_peer.values().map(|it| (it, format!("{path}/ID"))).collect()
@@ -133,7 +133,7 @@ async fn every_released_field_is_there() {
     fill(&mut connect(&servers.client_url(1)).await.unwrap()).await;
     // etcd records the round trips to its peers every 30 s.
     let today = fields(&doctor(&servers, "--window 35s"), "");
-    for release in ["08b7438", "6e237da"] {
+    for release in ["08b7438", "6e237da", "e5c277f0"] {
         let file = fs::read(format!("tests/released/{release}/doctor.json")).unwrap();
         let released = serde_json::from_slice(&file).unwrap();
         assert_eq!(&fields(&released, "") - &today, BTreeSet::new());

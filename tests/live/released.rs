@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::Write as _;
 use std::net::TcpListener;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -36,6 +37,7 @@ fn frozen_plans_are_applied() {
         ("eb94a4a", "failed-join"),
         ("08b7438", "backup"),
         ("6e237da", "extends"),
+        ("e5c277f0", "replace"),
     ] {
         let desk = sandbox(Network::of_the_samples());
         let folder = desk.folder.path();
@@ -115,28 +117,71 @@ fn frozen_keys_are_read() {
 #[ignore = "long"]
 fn frozen_records_of_settings_reboots_and_change_ids_are_read() {
     let desk = sandbox(Network::of_the_samples());
-    let release = fs::canonicalize("tests/released/6e237da").unwrap();
-    let file = release.join("topologies/settings-changed.yaml");
-    fs::copy(file, desk.folder.path().join("next.yaml")).unwrap();
-    for (name, part) in [
-        ("settings", "/settings"),
-        ("killed-settings", "/settings"),
-        ("unfinished-settings", "/intent/scopes"),
-        ("unfinished-reboot", "/intent/reboots"),
-    ] {
-        let sample = |folder: &str| -> Value {
-            let file = release.join(format!("{folder}/{name}.json"));
-            serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
-        };
-        let key = "etcdplan/last-apply";
-        let mut record: Value =
-            serde_json::from_str(sample("keys")[key].as_str().unwrap()).unwrap();
-        // A record from beyond the end of this cluster's log would be void.
-        record["raftIndex"] = 1.into();
-        etcdctl(&desk, &["put", key, &record.to_string()]);
-        let seen: Value = serde_json::from_str(&desk.run("observe -f next.yaml -q", 0)).unwrap();
-        assert_eq!(seen.pointer(part), Some(sample("recordings").pointer(part).unwrap()), "{name}");
+    for release in ["6e237da", "e5c277f0"] {
+        let release = PathBuf::from("tests/released").join(release);
+        let file = release.join("topologies/settings-changed.yaml");
+        fs::copy(file, desk.folder.path().join("next.yaml")).unwrap();
+        for (name, part) in [
+            ("settings", "/settings"),
+            ("killed-settings", "/settings"),
+            ("unfinished-settings", "/intent/scopes"),
+            ("unfinished-reboot", "/intent/reboots"),
+        ] {
+            let sample = |folder: &str| -> Value {
+                let file = release.join(format!("{folder}/{name}.json"));
+                serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+            };
+            let key = "etcdplan/last-apply";
+            let mut record: Value =
+                serde_json::from_str(sample("keys")[key].as_str().unwrap()).unwrap();
+            // A record from beyond the end of this cluster's log would be void.
+            record["raftIndex"] = 1.into();
+            etcdctl(&desk, &["put", key, &record.to_string()]);
+            let seen: Value =
+                serde_json::from_str(&desk.run("observe -f next.yaml -q", 0)).unwrap();
+            assert_eq!(
+                seen.pointer(part),
+                Some(sample("recordings").pointer(part).unwrap()),
+                "{name}"
+            );
+        }
     }
+}
+
+#[test]
+#[ignore = "long"]
+fn frozen_deferred_records_are_read_and_written_into_the_cluster() {
+    let desk = sandbox(Network::of_the_samples());
+    let sample = fs::read("tests/released/e5c277f0/deferred.json").unwrap();
+    let waiting: BTreeMap<String, Value> = serde_json::from_slice(&sample).unwrap();
+    let observe = || -> Value {
+        serde_json::from_str(&desk.run("observe -f sandbox/topology.yaml -q", 0)).unwrap()
+    };
+    // A record from beyond the end of this cluster's log would be void.
+    for _ in 0..waiting.values().filter_map(|write| write["raftIndex"].as_u64()).max().unwrap() {
+        etcdctl(&desk, &["put", "key", "value"]);
+    }
+    let journals = desk.folder.path().join(".local/state/etcdplan");
+    let journals = journals.join(observe()["clusterID"].as_str().unwrap());
+    fs::create_dir_all(&journals).unwrap();
+    let mut options = fs::OpenOptions::new();
+    let deferred =
+        options.write(true).create(true).mode(0o600).open(journals.join("deferred.json"));
+    deferred.unwrap().write_all(&sample).unwrap();
+
+    let record = waiting["etcdplan/last-apply"]["value"].as_str().unwrap();
+    let (record, seen): (Value, _) = (serde_json::from_str(record).unwrap(), observe());
+    for part in ["/base/members", "/topologyDigest", "/steps"] {
+        let stored = record["intent"].pointer(part).unwrap();
+        assert_eq!(seen["intent"].pointer(part), Some(stored), "{part}");
+    }
+    let file = desk.folder.path().join("sandbox/topology.yaml");
+    fs::write(&file, fs::read_to_string(&file).unwrap() + "hooks: { afterStart: ['true'] }\n")
+        .unwrap();
+    assert!(desk.run("plan -f sandbox/topology.yaml", 0).contains("[W0424]"));
+    desk.run("apply -f sandbox/topology.yaml --yes", 0);
+    assert!(!journals.join("deferred.json").exists());
+    assert!(!desk.run("plan -f sandbox/topology.yaml", 0).contains("[W0424]"));
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! `apply --format json`: one result on standard output, however the run ends.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
+use std::mem::discriminant;
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 
@@ -10,6 +12,7 @@ use support::Program;
 
 use crate::commands::raise_alarm;
 use crate::desk::Desk;
+use crate::doctor::fields;
 
 const APPLY: &str = "apply --format json --yes";
 
@@ -64,7 +67,22 @@ async fn every_ending_has_a_result() {
     assert_ne!(unchanged["changeID"], unchanged["expectedID"]);
     assert_eq!(unchanged["cluster"]["alarms"], json!(["NOSPACE"]));
     assert_eq!(unchanged["cluster"]["takesWrites"], false);
-    apply("-f sandbox/topology.yaml", "refused", 3);
+    let refused = apply("-f sandbox/topology.yaml", "refused", 3);
+
+    // The release has had the same six endings. Which of them have a warning may differ.
+    let (mut released, mut today) = (BTreeSet::new(), BTreeSet::new());
+    for result in [failed, stale, stopped, applied, unchanged, refused] {
+        let outcome = result["outcome"].as_str().unwrap();
+        let sample = fs::read(format!("tests/released/e5c277f0/results/{outcome}.json")).unwrap();
+        let sample: Value = serde_json::from_slice(&sample).unwrap();
+        for (name, value) in sample.as_object().unwrap() {
+            assert_eq!(discriminant(&result[name]), discriminant(value), "{outcome}: {name}");
+        }
+        assert_eq!(result["formatVersion"], sample["formatVersion"]);
+        released.extend(fields(&sample, ""));
+        today.extend(fields(&result, ""));
+    }
+    assert_eq!(&released - &today, BTreeSet::new());
 }
 
 #[test]
