@@ -25,6 +25,7 @@ mod install_hook;
 mod invalid_settings;
 pub(crate) mod job;
 mod judge_steps;
+mod less_tls;
 pub(crate) mod make;
 mod new_cluster;
 mod new_cluster_joins;

@@ -9,6 +9,15 @@ use strum::{EnumIter, IntoEnumIterator as _};
 
 use crate::base::text::Text;
 
+/// Begins a help that continues the one before it.
+pub(crate) const THEN: &str = "then ";
+
+/// Begins the first step of a second way.
+pub(crate) const ALTERNATIVE: &str = "or, ";
+
+/// Begins the title of a way that keeps some data, and gives other data up.
+pub(crate) const TO_KEEP: &str = "to keep the data of ";
+
 /// One way to fix a problem.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Help(pub Vec<Part>);
@@ -67,6 +76,25 @@ impl Help {
         self.0.retain(|part| !matches!(part, Part::Command { .. }));
         self
     }
+
+    /// Whether it begins another way than the helps before it.
+    pub(crate) fn is_alternative(&self) -> bool {
+        matches!(self.0.first(), Some(Part::Prose(words)) if words.starts_with(ALTERNATIVE))
+    }
+
+    /// Words a step that must come first. That step takes over the place of this help in its sequence.
+    pub(crate) fn insert_step_before(&mut self, step: &str) -> String {
+        let Some(Part::Prose(words)) = self.0.first_mut() else { return step.to_owned() };
+        let is_titled = [ALTERNATIVE, TO_KEEP].iter().any(|start| words.starts_with(start));
+        let title = words.split_once(": ").filter(|(_, rest)| is_titled && !rest.is_empty());
+        let (lead, rest) = match (title, words.strip_prefix(THEN)) {
+            (Some((title, rest)), _) => (format!("{title}: "), rest),
+            (None, Some(rest)) => (THEN.to_owned(), rest),
+            (None, None) => (String::new(), words.as_str()),
+        };
+        *words = format!("{THEN}{rest}");
+        lead + step
+    }
 }
 
 impl From<&Text> for Help {
@@ -101,6 +129,7 @@ impl Part {
             return Self::Flag { name: name.to_owned(), rest: rest.to_owned() };
         }
         match code.split_once('.') {
+            None if code == "members" => Self::Field(code.to_owned()),
             Some(("cluster" | "connect" | "driver" | "hooks" | "host" | "policy", _)) => {
                 Self::Field(code.to_owned())
             }

@@ -13,6 +13,7 @@ mod readiness;
 mod stored_members;
 mod supervisor;
 mod tls_files;
+mod unpublished;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,7 @@ pub(crate) use readiness::{FileState, KeyPair, Listener, Reach, Readiness, image
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 pub(crate) use tls_files::{CertificateFile, TlsFiles};
+pub(crate) use unpublished::Unpublished;
 
 /// Turns the failure to probe a host into a warning, for a plan that does not depend on that host.
 pub(crate) fn unchecked(why: &Finding) -> Finding {

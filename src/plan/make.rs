@@ -18,7 +18,7 @@ use crate::plan::recovery::{Means, stopped_members};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
     bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence, failed_joins,
-    hooks, install_hook, preflight, recovery, upgrade, warnings,
+    hooks, install_hook, less_tls, preflight, recovery, upgrade, warnings,
 };
 use crate::topology::{Hook, Topology};
 
@@ -38,6 +38,9 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
             draft
         });
     draft.warn(warnings::of_plan(&draft, seen.evidence.hosts.is_some()));
+    if seen.evidence.hosts.is_none() {
+        draft.warn(less_tls::in_file(&draft, &seen.evidence.settings));
+    }
     failed_joins::require_removal(&mut draft, request);
     hooks::require(&mut draft, &request.hooks, &seen.evidence);
     install_hook::require(&mut draft, &seen.evidence.installs);

@@ -28,6 +28,7 @@ use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
+use crate::plan::less_tls;
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::Purpose;
@@ -347,6 +348,7 @@ impl Reviewer<'_> {
         findings.extend(
             self.facts(job).ok().and_then(|now| start_obstacles::would_not_join(&start, now)),
         );
+        findings.extend(less_tls::on_hosts(plan, hosts, job, &values));
         findings.extend(start_obstacles::peers_accept(&start, &self.peers_at(job)));
         findings.extend(model.and_then(|model| start_obstacles::unlike_its_peer(&start, &model)));
         changes
@@ -404,6 +406,8 @@ mod removed_data_tests;
 mod settings_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tls_tests;
 #[cfg(test)]
 mod trust_tests;
 #[cfg(test)]

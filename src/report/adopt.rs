@@ -11,10 +11,10 @@ use std::collections::BTreeSet;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::{Name, Role};
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::member::{MemberId, Name, Role};
+use crate::cluster::observation::Observation;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::Hosts;
+use crate::evidence::hosts::{HostFacts, Hosts, Unpublished};
 use crate::machines::Route;
 use crate::topology::{Connect, SshAccess};
 
@@ -61,7 +61,9 @@ pub(crate) fn topology_file(
     let mut members: Vec<_> = live.members.iter().collect();
     members.sort_by_key(|member| (member.name.is_none(), &member.name, member.id));
     for member in members {
-        file.member(member);
+        let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+        let settings = &facts.and_then(HostFacts::settings).unwrap_or_default();
+        file.member(Unpublished { member, listed: &live.members, settings });
         file.host(member, route, hosts, &recorded);
     }
     (file.text, file.warnings)
@@ -157,12 +159,16 @@ impl File {
         }
     }
 
-    fn member(&mut self, member: &LiveMember) {
-        let (peers, clients) = (self.own(&member.peer_urls), self.own(&member.client_urls));
-        let name = self.name(member);
+    fn member(&mut self, unpublished: Unpublished<'_>) {
+        let member = unpublished.member;
+        let on_host = unpublished.client_urls_on_host().filter(|_| member.client_urls.is_empty());
+        let clients = self.own(on_host.as_ref().unwrap_or(&member.client_urls));
+        let peers = self.own(&member.peer_urls);
+        let known_name = member.name.clone().or_else(|| unpublished.name_on_host());
+        let name = self.name(member.id, known_name.as_ref());
         let mut guesses = Vec::new();
-        if Some(&name) != member.name.as_ref() {
-            guesses.push(match &member.name {
+        if Some(&name) != known_name.as_ref() {
+            guesses.push(match &known_name {
                 Some(name) => format!("its name `{name}` is invalid or already in use"),
                 None => "it has never started, so it has no name".to_owned(),
             });
@@ -170,8 +176,7 @@ impl File {
         let mut clients = clients.to_vec();
         if clients.is_empty() {
             guesses.push("it advertises no client URL that others can use".to_owned());
-            let host = member.peer_urls.first_host();
-            clients.push(Url::observed("http://127.0.0.1:2379").on_host(host));
+            clients.push(unpublished.guessed_client_url());
         } else {
             let is_dropped = |url: &&Url| !url.is_socket() && !clients.contains(url);
             let dropped = member.client_urls.iter().filter(is_dropped);
@@ -195,16 +200,16 @@ impl File {
             self.line("    role: learner");
         }
         // Without a name or a peer URL, only the id identifies the member.
-        if member.name.is_none() || peers.is_empty() {
+        if known_name.is_none() || peers.is_empty() {
             self.line(&format!("    id: \"{}\"", member.id));
         }
     }
 
     /// The member's name if it is valid and unique, otherwise `member-ID`.
-    fn name(&mut self, member: &LiveMember) -> Name {
-        let own = member.name.clone().filter(|name| name.problem().is_none());
+    fn name(&mut self, id: MemberId, known: Option<&Name>) -> Name {
+        let own = known.cloned().filter(|name| name.problem().is_none());
         let own = own.filter(|name| !self.names.contains(name));
-        let name = own.unwrap_or_else(|| format!("member-{}", member.id).into());
+        let name = own.unwrap_or_else(|| format!("member-{id}").into());
         self.names.insert(name.clone());
         name
     }

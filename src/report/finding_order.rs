@@ -2,11 +2,12 @@
 
 use std::cmp::Reverse;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 
 /// What a warning puts at stake, the worst first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stake {
+    Security,
     Data,
     Outage,
     FaultTolerance,
@@ -23,6 +24,7 @@ pub(super) fn rank(finding: &Finding) -> (Reverse<Severity>, Option<Stake>) {
 
 fn stake(code: &str) -> Stake {
     match code {
+        code::LESS_TLS => Stake::Security,
         // Writes are discarded, the wrong data may be used or wiped, or a second cluster may form.
         "W0338" | "W0346" | "W0480" | "W0481" | "W0482" | "W0486" | "W0488" | "W0489" | "W0490"
         | "W0491" | "W0513" | "W0544" => Stake::Data,

@@ -3,6 +3,7 @@
 //! A rule does not know the command line, and writes `etcdplan apply -f FILE`. Plans and JSON keep those words, so that
 //! no id depends on how a command was typed.
 
+use std::mem;
 use std::ops::Range;
 
 use crate::base::finding::Finding;
@@ -39,27 +40,54 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
     }
 }
 
-/// The same without a topology file. `doctor` gets the flags in `access`, which let it read the hosts. Each other command
-/// first has one of the `files` written, so that it works on its own, and after any other.
+/// The same without a topology file. `doctor` gets the flags in `access`, which let it read the hosts. Before any other
+/// command, a help of its own has one of the `files` written: that file may hold a guess, or need an edit.
 pub(crate) fn complete_without_file(
     findings: &mut [Finding],
     mut files: impl Iterator<Item = String>,
     access: &str,
 ) {
-    for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
-        let mut parts = Help::from(&*help);
-        for part in &mut parts.0 {
-            let Part::Command { program: Program::Etcdplan, arguments } = part else { continue };
-            let Some(place) = place_of_file(arguments) else { continue };
-            if arguments.first().is_some_and(|command| command == "doctor") {
-                *arguments = vec![format!("doctor {access}")];
-            } else if let Some(file) = files.next() {
-                arguments.splice(place, [format!("-f {file}")]);
-                arguments.insert(0, format!("adopt {access} -o {file} && etcdplan"));
+    for finding in findings {
+        let mut file = None;
+        for help in mem::take(&mut finding.help) {
+            let mut parts = Help::from(&help);
+            file.take_if(|_| parts.is_alternative());
+            if file.is_none()
+                && parts.0.iter().any(needs_file)
+                && let Some(name) = files.next()
+            {
+                let adopt = format!("write a topology file: `etcdplan adopt {access} -o {name}`");
+                finding.help.push(parts.insert_step_before(&adopt).into());
+                file = Some(name);
             }
+            for part in &mut parts.0 {
+                let Part::Command { program: Program::Etcdplan, arguments } = part else {
+                    continue;
+                };
+                let Some(place) = place_of_file(arguments) else { continue };
+                if is_doctor(arguments) {
+                    *arguments = vec![format!("doctor {access}")];
+                } else if let Some(file) = &file {
+                    arguments.splice(place, [format!("-f {file}")]);
+                }
+            }
+            finding.help.push(parts.into());
         }
-        *help = parts.into();
     }
+}
+
+fn needs_file(part: &Part) -> bool {
+    match part {
+        Part::Command { program: Program::Etcdplan, arguments } => {
+            place_of_file(arguments).is_some() && !is_doctor(arguments)
+        }
+        Part::Field(_) => true,
+        _ => false,
+    }
+}
+
+fn is_doctor(arguments: &[String]) -> bool {
+    arguments.first().is_some_and(|command| command == "doctor")
 }
 
 /// Words that a help would show in another form would be pasted as another command.
@@ -103,6 +131,28 @@ mod tests {
         complete_without_file(&mut findings, [].into_iter(), "--endpoints a --hosts");
         let expected = "`etcdplan doctor --endpoints a --hosts`, or `etcdplan recover -f FILE`";
         assert_eq!(findings[0].help[0].as_str(), expected);
+    }
+
+    #[test]
+    fn each_way_has_its_file_written_in_a_step_of_its_own() {
+        let mut findings = [Finding::error("W0305", "")];
+        let helps = [
+            "stop it",
+            "then add it to `members`",
+            "then let it join: `etcdplan apply -f FILE`",
+            "or, to keep its data: start it: `etcdplan apply -f FILE --restart a`",
+        ];
+        findings[0].help = helps.map(Into::into).into();
+        complete_without_file(&mut findings, ["1", "2"].map(str::to_owned).into_iter(), "-H");
+        let expected = [
+            "stop it",
+            "then write a topology file: `etcdplan adopt -H -o 1`",
+            "then add it to `members`",
+            "then let it join: `etcdplan apply -f 1`",
+            "or, to keep its data: write a topology file: `etcdplan adopt -H -o 2`",
+            "then start it: `etcdplan apply -f 2 --restart a`",
+        ];
+        assert_eq!(findings[0].help, expected.map(Into::into));
     }
 
     #[test]

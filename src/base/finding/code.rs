@@ -44,6 +44,8 @@ pub(crate) const NO_TUNNEL: &str = "E0570";
 pub(crate) const NO_CERTIFICATE: &str = "E0571";
 /// `/metrics` shows another quota than the file has.
 pub(crate) const OTHER_QUOTA: &str = "W0344";
+/// A start lowers the protection of a member.
+pub(crate) const LESS_TLS: &str = "W0347";
 /// An unfinished apply has left work that this plan does not do.
 pub(crate) const WORK_LEFT: &str = "W0423";
 /// The hook `afterStart` has yet to run for a member.

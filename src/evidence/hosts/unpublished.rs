@@ -1,0 +1,60 @@
+//! The name and the client URLs of a member that has not published them, as its host or its peers suggest them.
+
+use crate::base::url::{Scheme, Url, Urls};
+use crate::cluster::member::Name;
+use crate::cluster::observation::LiveMember;
+use crate::config::{Key, Values};
+use crate::evidence::hosts::advertised_client_urls;
+
+/// A member whose entry cannot be written from the member list alone.
+#[derive(Clone, Copy)]
+pub(crate) struct Unpublished<'a> {
+    pub member: &'a LiveMember,
+    /// All members, which may include this one.
+    pub listed: &'a [LiveMember],
+    /// Those of its host. They may be a package's defaults, or a copy of a peer's.
+    pub settings: &'a Values,
+}
+
+impl Unpublished<'_> {
+    /// The name in settings that were written for this member.
+    pub(crate) fn name_on_host(self) -> Option<Name> {
+        self.client_urls_on_host()?;
+        let name = Name::from(self.settings.get(&Key::NAME)?.as_str());
+        let is_taken = self.peers().any(|peer| peer.name.as_ref() == Some(&name));
+        (!is_taken && name.problem().is_none()).then_some(name)
+    }
+
+    pub(crate) fn client_urls_on_host(self) -> Option<Urls> {
+        let urls = advertised_client_urls(self.settings);
+        let is_own = |url: &Url| {
+            !url.is_wildcard()
+                && !url.is_localhost()
+                && self.peers().all(|peer| !peer.client_urls.contains(url))
+        };
+        (!urls.is_empty() && urls.iter().all(is_own)).then_some(urls)
+    }
+
+    /// A URL like the member's own unusable one, or like those of its peers. Where they differ, it has TLS.
+    pub(crate) fn guessed_client_url(self) -> Url {
+        let with_port = |member: &LiveMember| {
+            let urls = member.client_urls.iter().filter(|url| url.port().is_some());
+            urls.filter(|url| !url.is_socket()).min_by_key(|url| is_plain(url)).cloned()
+        };
+        let of_peers = || self.peers().filter_map(with_port).min_by_key(is_plain);
+        let usual = || {
+            let scheme = self.member.peer_urls.first().and_then(Url::scheme);
+            Url::observed("http://127.0.0.1:2379").with_scheme(scheme.unwrap_or(Scheme::Http))
+        };
+        let model = with_port(self.member).or_else(of_peers).unwrap_or_else(usual);
+        model.on_host(self.member.peer_urls.first_host())
+    }
+
+    fn peers(&self) -> impl Iterator<Item = &LiveMember> {
+        self.listed.iter().filter(|peer| *peer != self.member)
+    }
+}
+
+fn is_plain(url: &Url) -> bool {
+    url.scheme() != Some(Scheme::Https)
+}

@@ -1,0 +1,150 @@
+//! Warns of a start that takes TLS or the check of certificates from a member, or lets one join with less than its peers.
+
+use std::collections::BTreeSet;
+
+use strum::{EnumIter, IntoEnumIterator as _};
+
+use crate::base::finding::{Finding, code};
+use crate::base::url::Scheme;
+use crate::cluster::observation::LiveMember;
+use crate::config::{Key, Values};
+use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::hosts::{Hosts, variables};
+use crate::plan::document::Document;
+use crate::plan::host_settings::urls;
+use crate::plan::job::Job;
+
+const CLIENT_URLS: [&str; 3] =
+    ["ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_CLIENT_URLS", "ETCD_LISTEN_CLIENT_HTTP_URLS"];
+const PEER_URLS: [&str; 2] = ["ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_LISTEN_PEER_URLS"];
+
+/// Either setting makes etcd demand a certificate (`ServerConfig` in its `transport`).
+const CLIENT_CHECK: [&str; 2] = ["ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH"];
+const PEER_CHECK: [&str; 2] = ["ETCD_PEER_TRUSTED_CA_FILE", "ETCD_PEER_CLIENT_CERT_AUTH"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter, strum::Display)]
+enum Protection {
+    #[strum(to_string = "clients without TLS")]
+    ClientTls,
+    #[strum(to_string = "peers without TLS")]
+    PeerTls,
+    #[strum(to_string = "clients without a certificate")]
+    ClientCheck,
+    #[strum(to_string = "peers without a certificate")]
+    PeerCheck,
+}
+
+/// For a start with these settings, in a plan whose hosts were read.
+pub(super) fn on_hosts(
+    plan: &Document,
+    hosts: &Hosts,
+    job: &Job,
+    values: &Values,
+) -> Option<Finding> {
+    let present = |member: &LiveMember| {
+        let facts = hosts.of_member(member.id)?.facts().ok()?;
+        Some(with_urls(facts.running().cloned().or(facts.settings())?, member))
+    };
+    let mut before: Vec<_> = models(plan, job).filter_map(present).collect();
+    if before.is_empty() {
+        before.extend(models(plan, job).map(|member| with_urls(Values::new(), member)));
+    }
+    warning(job, &before, values)
+}
+
+/// For a plan that knows only the file, the member list and the record of settings.
+pub(super) fn in_file(plan: &Document, record: &GivenSettings) -> Vec<Finding> {
+    let mut all =
+        plan.base.members.iter().flat_map(|it| it.client_urls.iter().chain(&it.peer_urls));
+    if all.all(|url| url.scheme() != Some(Scheme::Https)) {
+        return Vec::new();
+    }
+    let of_start = |job: &Job| {
+        let asked = variables(job.entry.as_ref()?);
+        let present = |member: &LiveMember| {
+            let entry = plan.topology.member(&plan.name(member)).filter(|_| job.is_new());
+            let mut values = entry.map(variables).unwrap_or_default();
+            let recorded = record.0.get(&member.id).into_iter().flatten();
+            values.extend(recorded.filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
+            // Nobody turns off what is off, so without a record the check counts as on.
+            for key in CLIENT_CHECK.into_iter().chain(PEER_CHECK).map(Key::named) {
+                if asked.contains_key(&key) {
+                    values.entry(key).or_insert_with(|| "true".to_owned());
+                }
+            }
+            with_urls(values, member)
+        };
+        let before: Vec<_> = models(plan, job).map(present).collect();
+        // Only the driver `process` has no settings besides those of the file.
+        let kept = before.first().filter(|_| !plan.topology.driver.capabilities().runs_locally);
+        let mut after = kept.cloned().unwrap_or_default();
+        let is_known = |key: &Key| before.iter().any(|values| values.contains_key(key));
+        let planned = job.settings().into_iter().map(|(name, it)| (Key::from_variable(&name), it));
+        after.extend(planned.filter(|(key, _)| is_known(key)).chain(asked));
+        warning(job, &before, &after)
+    };
+    Job::all(plan).iter().filter(|job| job.starts()).filter_map(of_start).collect()
+}
+
+/// Whom a start is compared with: the member itself, or for a new one all that have run.
+fn models<'p>(plan: &'p Document, job: &'p Job) -> impl Iterator<Item = &'p LiveMember> {
+    let own = job.live.as_ref().filter(|_| !job.is_new()).and_then(|it| plan.base.member(it.id));
+    let has_run = |member: &&LiveMember| !member.client_urls.is_empty();
+    let members = plan.base.members.iter().filter(has_run);
+    members.filter(move |member| own.is_none_or(|own| own.id == member.id))
+}
+
+fn warning(job: &Job, before: &[Values], after: &Values) -> Option<Finding> {
+    let had = before.iter().map(protections).reduce(|all, next| &all & &next)?;
+    let mut lost = &had - &protections(after);
+    for (tls, check) in [
+        (Protection::ClientTls, Protection::ClientCheck),
+        (Protection::PeerTls, Protection::PeerCheck),
+    ] {
+        if lost.contains(&tls) {
+            lost.remove(&check);
+        }
+    }
+    let accepted: Vec<_> = lost.iter().map(ToString::to_string).collect();
+    let unlike =
+        if job.is_new() { "which the other members refuse" } else { "which it refuses now" };
+    let message = format!("{} will accept {}, {unlike}", job.member, accepted.join(" and "));
+    let finding = Finding::warning(code::LESS_TLS, message)
+        .detail("whoever reaches that port may then be able to read and change every key");
+    Some(match lost.first()? {
+        Protection::ClientTls | Protection::PeerTls => {
+            finding.help("unless you want that, write `https` in all URLs of its entry")
+        }
+        Protection::ClientCheck | Protection::PeerCheck => {
+            finding.help("unless you want that, give it its CA files in `host.env`")
+        }
+    })
+}
+
+fn protections(values: &Values) -> BTreeSet<Protection> {
+    // A port on localhost is open to nobody else.
+    let has_tls = |settings: &[&'static str]| {
+        let all = settings.iter().flat_map(|name| urls(values, &Key::named(name)).to_vec());
+        let all: Vec<_> = all.filter(|url| !url.is_socket()).collect();
+        all.iter().any(|url| url.scheme() == Some(Scheme::Https))
+            && all.iter().all(|url| url.scheme() == Some(Scheme::Https) || url.is_localhost())
+    };
+    let checks = |[authority, demand]: [&str; 2]| {
+        values.get(authority).is_some_and(|file| !file.is_empty())
+            || values.get(demand).is_some_and(|value| Key::is_true(value))
+    };
+    let has = |protection: &Protection| match protection {
+        Protection::ClientTls => has_tls(&CLIENT_URLS),
+        Protection::PeerTls => has_tls(&PEER_URLS),
+        Protection::ClientCheck => has_tls(&CLIENT_URLS) && checks(CLIENT_CHECK),
+        Protection::PeerCheck => has_tls(&PEER_URLS) && checks(PEER_CHECK),
+    };
+    Protection::iter().filter(has).collect()
+}
+
+/// The member list is right about these URLs, whatever the settings say.
+fn with_urls(mut values: Values, member: &LiveMember) -> Values {
+    values.insert(Key::ADVERTISE_CLIENT_URLS, member.client_urls.to_string());
+    values.insert(Key::PEER_URLS, member.peer_urls.to_string());
+    values
+}

@@ -1,0 +1,66 @@
+//! Which starts are said to lower TLS.
+
+use super::fixture::Bed;
+use crate::base::finding::code::LESS_TLS;
+use crate::base::url::{Scheme, Urls};
+use crate::evidence::given_settings::GivenSettings;
+use crate::plan::less_tls;
+
+const CA: &str = "ETCD_TRUSTED_CA_FILE";
+
+fn with_scheme(urls: &Urls, scheme: Scheme) -> Urls {
+    urls.iter().map(|url| url.with_scheme(scheme)).collect()
+}
+
+/// All members demand a certificate from their clients.
+fn secured(mut bed: Bed) -> Bed {
+    for number in 1..=3 {
+        bed.store(number, CA, "/etc/ca.crt");
+        let settings = bed.host(number).settings();
+        bed.host(number).process.as_mut().unwrap().settings = settings;
+    }
+    bed
+}
+
+/// The warnings with the facts of the hosts, and without them.
+fn warnings(bed: &Bed) -> [Vec<String>; 2] {
+    [bed.review().findings, less_tls::in_file(&bed.plan(), &GivenSettings::default())].map(|all| {
+        let about_tls = all.iter().filter(|finding| finding.code == LESS_TLS);
+        about_tls.map(|finding| finding.message.as_str().to_owned()).collect()
+    })
+}
+
+#[test]
+fn a_start_that_keeps_tls_has_no_warning() {
+    for bed in [Bed::restart(), Bed::replacement(), Bed::replacement_in_place()] {
+        assert_eq!(warnings(&secured(bed)), [[""; 0]; 2]);
+    }
+}
+
+#[test]
+fn a_member_that_joins_without_tls_is_named() {
+    let mut bed = secured(Bed::replacement());
+    let entry = &mut bed.topology.members[2];
+    entry.client_urls = with_scheme(&entry.client_urls, Scheme::Http);
+    entry.host.listen_client_urls = entry.client_urls.clone();
+    let expected = ["m4 will accept clients without TLS, which the other members refuse"];
+    assert_eq!(warnings(&bed), [expected; 2]);
+}
+
+#[test]
+fn a_member_that_loses_its_ca_file_is_named() {
+    let mut bed = secured(Bed::restart());
+    bed.ask_for(CA, "");
+    for found in warnings(&bed) {
+        let expected = "will accept clients without a certificate, which it refuses now";
+        assert!(matches!(&found[..], [only] if only.ends_with(expected)), "{found:?}");
+    }
+}
+
+/// etcd demands a certificate as long as it has a CA file.
+#[test]
+fn a_ca_file_alone_keeps_the_check() {
+    let mut bed = secured(Bed::restart());
+    bed.ask_for("ETCD_CLIENT_CERT_AUTH", "false");
+    assert_eq!(warnings(&bed)[0], [""; 0]);
+}
