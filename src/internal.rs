@@ -12,6 +12,7 @@ pub use crate::evidence::links::BrokenLink;
 pub use crate::evidence::recording::{Evidence, Recording};
 pub use crate::evidence::remains::Remains;
 pub use crate::evidence::silence::Silence;
+pub use crate::plan::advice::make_with_advice;
 pub use crate::plan::document::Document;
 pub use crate::plan::make::make;
 pub use crate::plan::progress::Progress;

@@ -57,7 +57,7 @@
 //! | Missing evidence is not good news. | `plan/divergence.rs`, `plan/preparation.rs` |
 //! | What can be known is checked before a member stops. | `apply/before_first_step.rs`, `Machines::prepare_restore` |
 //! | A surprise stops the run. | `plan/progress/stale/health.rs` |
-//! | No guard blocks its own remedy. | the tests follow each help |
+//! | No guard blocks its own remedy. | `plan/advice.rs`, and the tests follow each help |
 //! | The plan is the whole truth. | `apply/run.rs` sends only its steps, and `plan/hooks.rs` places the hooks |
 //! | Done means seen. | `plan/progress/done.rs`, `apply/ending.rs` |
 //! | Looking does no harm. | `gather/` sends no call and no job |
@@ -126,6 +126,9 @@
 //! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |
 //! | hosts | Will etcd run on this host? | `plan/start_obstacles.rs` |
 //! | | Why is a member down, and what is the remedy? | `diagnosis/outage/main_cause.rs`, `diagnosis/outage/remedy.rs` |
+//! | | Which change of members was left half done? | `diagnosis/outage/membership.rs` |
+//! | | Does data have writes that the cluster lacks? | `evidence/hosts/own_writes.rs`; `storage/histories.rs` compares |
+//! | | Does a start lower TLS? | `plan/less_tls.rs` |
 //! | | Who are the members if none answers? | `evidence/hosts/stored_members.rs` |
 //! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |
 //! | | What does a member listen on? | `plan/host_settings/listeners.rs`, `plan/host_names.rs` |
@@ -138,6 +141,7 @@
 //! | | Which limits apply? | `diagnosis/` |
 //! | backups | How does a restore drill stay private? | `etcd/drill.rs`, `storage/scratch.rs` |
 //! | output | What stays out of every output? | `evidence/secret_values.rs` |
+//! | | Is the command in a help accepted? | `plan/advice.rs` |
 //! | | Which exit code? | `base/exit_code.rs`, `apply/ending.rs` |
 //!
 //! Some public and stored names are the program's own:

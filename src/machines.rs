@@ -194,7 +194,7 @@ impl Machines {
     pub(crate) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
         let reports = match &self.driver {
             HostDriver::Ssh(ssh) => Box::pin(ssh.examine(live)).await,
-            HostDriver::Process(process) => process.examine(live),
+            HostDriver::Process(process) => process.examine(live).await,
             HostDriver::Manual(_) | HostDriver::Exec(_) => Vec::new(),
         };
         reports.into_iter().map(|report| self.without_secrets(report)).collect()
@@ -211,7 +211,7 @@ impl Machines {
     }
 
     fn without_secrets(&self, mut report: HostReport) -> HostReport {
-        for message in report.last_start.iter_mut().flat_map(|last| &mut last.log.messages) {
+        for message in report.last_start.iter_mut().flat_map(|last| last.log.texts_mut()) {
             *message = self.secrets.hide(message);
         }
         report

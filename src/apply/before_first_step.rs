@@ -65,7 +65,10 @@ pub async fn check_before_first_step(
     check_rights(plan, cluster).await?;
     let checked = check_hosts(plan, cluster, hosts).await;
     hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
-    let mut warnings = checked?;
+    let mut warnings = checked.map_err(|mut refusals| {
+        plan.check_advice(&plan.base, &mut refusals);
+        refusals
+    })?;
     if age == PlanAge::Saved {
         warnings.extend(check_certificates(plan, cluster).await?);
     }

@@ -77,6 +77,24 @@ impl Help {
         self
     }
 
+    /// The command or the flags that it offers: they end the help, after a colon.
+    pub(crate) fn offer(&self) -> Option<&Part> {
+        let [.., Part::Prose(lead_in), last] = self.0.as_slice() else { return None };
+        let is_own =
+            matches!(last, Part::Command { program: Program::Etcdplan, .. } | Part::Flag { .. });
+        (is_own && lead_in.ends_with(": ")).then_some(last)
+    }
+
+    /// The clause that says when it applies, such as "if its data is lost, ". Empty if it always does.
+    pub(crate) fn condition(&self) -> String {
+        let words = self.to_string();
+        let end = [", ", ": "].iter().filter_map(|mark| words.find(mark)).min();
+        let clause = end.and_then(|end| words.get(..end));
+        let clause =
+            clause.filter(|it| ["if ", "only if ", "to "].iter().any(|word| it.starts_with(word)));
+        clause.map(|clause| format!("{clause}, ")).unwrap_or_default()
+    }
+
     /// Whether it begins another way than the helps before it.
     pub(crate) fn is_alternative(&self) -> bool {
         matches!(self.0.first(), Some(Part::Prose(words)) if words.starts_with(ALTERNATIVE))

@@ -22,6 +22,7 @@ use crate::diagnosis::unserved_connections;
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
 use crate::evidence::keyspace::Keyspace;
+use crate::evidence::recording::Evidence;
 use crate::gather::look::look;
 use crate::gather::status::assess;
 use crate::report::{Checkup, Depth, Status, code};
@@ -72,7 +73,8 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     match (Box::pin(measuring).await, source) {
         (Err(why), Some(source)) if why.iter().all(hosts::may_be_outage) => {
             console.redraw("Reading the hosts");
-            let (evidence, verdict) = source.examine(None).await?;
+            let examined = source.examine(None).await?;
+            let (verdict, evidence) = (examined.verdict(&Evidence::default()), examined.evidence);
             let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
             if !is_seen || !verdict.has_a_cause {
                 return Err(why);
@@ -116,7 +118,8 @@ async fn measure(
         Some(found) => found.transpose()?,
         None => Box::pin(read_hosts(&live)).await.transpose()?,
     };
-    let is_outage = on_hosts.as_ref().is_some_and(|(_, verdict)| !verdict.explained.is_empty());
+    let on_hosts = on_hosts.map(|examined| (examined.verdict(&status.evidence()), examined));
+    let is_outage = on_hosts.as_ref().is_some_and(|(verdict, _)| !verdict.explained.is_empty());
     if !is_outage {
         status.add_problems_before_window(&before);
     }
@@ -145,15 +148,20 @@ async fn measure(
     }
     name_unchecked(&status, &mut seen);
     let name = named.map(|named| named.name.as_str());
-    let Some((evidence, mut verdict)) = on_hosts else {
-        return Ok(Checkup::of_cluster(name, &status, seen, &[]));
+    let Some((mut verdict, examined)) = on_hosts else {
+        let mut checkup = Checkup::of_cluster(name, &status, seen, &[]);
+        hosts::with_file_for_advice(topology, &live, |file| checkup.check_advice(file, &status));
+        return Ok(checkup);
     };
     // A script that has never asked for the hosts keeps its exit code while all members serve.
     for risk in verdict.risks.iter_mut().filter(|_| !args.login.hosts) {
         risk.severity = Severity::Warning;
     }
     status.explain(&verdict, Severity::Error);
-    Ok(Checkup::of_cluster(name, &status, seen, &verdict.explained).with_hosts(evidence, verdict))
+    let checkup = Checkup::of_cluster(name, &status, seen, &verdict.explained);
+    let mut checkup = checkup.with_hosts(examined.evidence, verdict);
+    checkup.check_advice(&examined.topology, &status);
+    Ok(checkup)
 }
 
 async fn observe(cluster: &Cluster) -> Result<Observation, Vec<Finding>> {

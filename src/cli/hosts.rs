@@ -8,12 +8,14 @@ use crate::base::url::{Url, Urls};
 use crate::cli::args::Login;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
+use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
-use crate::diagnosis::outage::{HostEvidence, HostVerdict};
+use crate::diagnosis::outage::{HostEvidence, HostVerdict, PlanInput};
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{Hosts, StoredCluster};
+use crate::evidence::hosts::{Hosts, Site, StoredCluster};
+use crate::evidence::recording::Evidence;
 use crate::machines::{Machines, Route};
-use crate::report::adopt;
+use crate::report::adopt::{self, Reached};
 use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
 
 /// What a command knows about the hosts before it has seen the cluster.
@@ -29,26 +31,68 @@ pub(super) struct HostSource<'a> {
     pub console: Console,
 }
 
+/// The hosts with the last start of each member, and the file that their remedies are planned with.
+pub(super) struct ExaminedHosts {
+    pub evidence: HostEvidence,
+    pub topology: Topology,
+    has_file: bool,
+}
+
+impl ExaminedHosts {
+    pub(super) fn verdict(&self, evidence: &Evidence) -> HostVerdict {
+        self.evidence.verdict(PlanInput {
+            topology: &self.topology,
+            exists: self.has_file,
+            evidence,
+        })
+    }
+}
+
 impl HostSource<'_> {
-    /// The hosts with the last start of each member, and what they explain.
     pub(super) async fn examine(
         self,
         live: Option<&Observation>,
-    ) -> Result<(HostEvidence, HostVerdict), Finding> {
-        let (topology, machines) = self.machines(live)?;
-        let reports = machines.examine(live.unwrap_or(&Observation::default())).await;
-        let evidence = HostEvidence { live: live.cloned(), reports };
-        let verdict = evidence.verdict(&topology);
-        Ok((evidence, verdict))
+    ) -> Result<ExaminedHosts, Finding> {
+        let mut known = self.known_members(live);
+        let read = async |known: &Observation| {
+            let (topology, machines) = self.machines(live, known)?;
+            let reports = machines.examine(live.unwrap_or(&Observation::default())).await;
+            Ok::<_, Finding>((topology, HostEvidence { live: live.cloned(), reports }))
+        };
+        let (mut probed, mut evidence) = Box::pin(read(&known)).await?;
+        if let Some(wanted) = self.wanted {
+            return Ok(ExaminedHosts {
+                evidence,
+                topology: wanted.topology.clone(),
+                has_file: true,
+            });
+        }
+        let further = evidence.sites().members_beyond(&known.members);
+        known.members.extend(further.iter().cloned());
+        if !further.is_empty() && self.login.ssh.host().is_some() {
+            (probed, evidence) = Box::pin(read(&known)).await?;
+        }
+        // Only the hosts show the name of a member that has never started.
+        let reached = Reached { ssh: &Ssh::default(), hosts: &evidence.sites() };
+        let topology = adopted(&known, self.route, Some(reached)).map(|it| it.topology);
+        for site in evidence.reports.iter_mut().map(|report| &mut report.site) {
+            let entry = topology.as_ref().and_then(|it| entry_of(site, &probed, &known, it));
+            site.entry = entry.or(site.entry.take());
+        }
+        Ok(ExaminedHosts { evidence, topology: topology.unwrap_or(probed), has_file: false })
     }
 
     pub(super) async fn facts(self, live: &Observation) -> Result<Hosts, Finding> {
-        let (_, machines) = self.machines(Some(live))?;
+        let (_, machines) = self.machines(Some(live), &self.known_members(Some(live)))?;
         Ok(machines.host_facts(live, &GivenSettings::default()).await.unwrap_or_default())
     }
 
-    fn machines(self, live: Option<&Observation>) -> Result<(Topology, Machines), Finding> {
-        let drafted = self.login.ssh.host().and_then(|_| self.draft_file(live));
+    fn machines(
+        self,
+        live: Option<&Observation>,
+        known: &Observation,
+    ) -> Result<(Topology, Machines), Finding> {
+        let drafted = self.login.ssh.host().and_then(|_| adopted(known, self.route, None));
         let wanted = self.wanted.or(drafted.as_ref());
         let mut topology = match wanted {
             Some(wanted) => wanted.topology.clone(),
@@ -73,20 +117,52 @@ impl HostSource<'_> {
         Ok((topology, machines))
     }
 
-    /// The file that `adopt` would write before it has seen the hosts, with the member of `--from-host`.
-    fn draft_file(self, live: Option<&Observation>) -> Option<Wanted> {
+    /// The members that are known before the hosts are read, with that of `--from-host`.
+    fn known_members(self, live: Option<&Observation>) -> Observation {
         let stored = || self.route.stored.as_ref().map(StoredCluster::observation);
-        let listed = Observation { members: self.route.listed.clone(), ..Observation::default() };
-        let listed = Some(listed).filter(|listed| !listed.members.is_empty());
-        let mut known = live.cloned().or_else(stored).or(listed)?;
+        let listed =
+            || Observation { members: self.route.listed.clone(), ..Observation::default() };
+        let mut known = live.cloned().or_else(stored).unwrap_or_else(listed);
         let own = self.route.own.clone().filter(|own| {
-            known.members.iter().all(|member| !member.peer_urls.shares_host(&own.peer_urls))
+            !known.members.is_empty()
+                && known.members.iter().all(|member| !member.peer_urls.shares_host(&own.peer_urls))
         });
         known.members.extend(own);
-        let (text, _) =
-            adopt::topology_file(&known, None, None, &Connect::default(), self.route, None);
-        file::parse_topology("-", text.as_bytes()).ok()
+        known
     }
+}
+
+/// The file that `adopt` would write for these members.
+fn adopted(known: &Observation, route: &Route, reached: Option<Reached<'_>>) -> Option<Wanted> {
+    let (text, _) = adopt::topology_file(known, None, None, &Connect::default(), route, reached);
+    file::parse_topology("-", text.as_bytes()).ok()
+}
+
+/// Advice is planned with the operator's file, or else with the one that its first step will have written.
+pub(super) fn with_file_for_advice(
+    file: Option<&Topology>,
+    live: &Observation,
+    check: impl FnOnce(&Topology),
+) {
+    let reached = Reached { ssh: &Ssh::default(), hosts: &Hosts::default() };
+    let drafted = file.is_none().then(|| adopted(live, &Route::default(), Some(reached))).flatten();
+    if let Some(topology) = file.or(drafted.as_ref().map(|wanted| &wanted.topology)) {
+        check(topology);
+    }
+}
+
+/// What the `adopted` file calls the member of a site that was probed by another file.
+fn entry_of(
+    site: &Site,
+    probed: &Topology,
+    known: &Observation,
+    adopted: &Topology,
+) -> Option<Name> {
+    let entry = site.entry.as_ref().and_then(|name| probed.member(name));
+    let id = site.member_id.or_else(|| Some(site.data()?.owner?.member));
+    let urls = entry.map(|entry| &entry.peer_urls).filter(|urls| !urls.is_empty());
+    let urls = urls.or_else(|| Some(&known.member(id?)?.peer_urls))?;
+    Some(adopted.members.iter().find(|entry| entry.peer_urls == *urls)?.name.clone())
 }
 
 fn of_endpoints(endpoints: &Urls) -> Topology {

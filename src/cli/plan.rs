@@ -13,10 +13,10 @@ use crate::cli::{Exit, block_on};
 use crate::etcd::Cluster;
 use crate::gather::planning::{EvidenceFlags, plan_live, wait_for_defragmentation};
 use crate::machines::Machines;
+use crate::plan::advice::make_with_advice;
 use crate::plan::cluster_identity::offer_bootstrap;
 use crate::plan::diff;
 use crate::plan::document::Document;
-use crate::plan::make::make;
 use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::report::{self, PlanView, failure, github, html, markdown, outage};
 
@@ -166,7 +166,7 @@ impl OneFile<'_> {
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
                 .into());
         }
-        Ok(make(&wanted.topology, &live, &request))
+        Ok(make_with_advice(&wanted.topology, &live, &request))
     }
 
     /// Prints and saves the plan, and suggests the next command.

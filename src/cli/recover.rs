@@ -19,7 +19,7 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::remains::Remains;
 use crate::evidence::v2::{self, Inspection, V2KeysReport};
 use crate::gather::remains::survey;
-use crate::plan::make::make;
+use crate::plan::advice::make_with_advice;
 use crate::plan::request::{Request, Task};
 use crate::storage::{Contents, Replay, UnpackedBackup, contents, inspection};
 use crate::topology::Driver;
@@ -34,7 +34,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         allow_outage: args.allow_outage,
         ..wanted.request(Task::Recover { in_place: args.in_place })
     };
-    let plan = make(&wanted.topology, &seen, &request);
+    let plan = make_with_advice(&wanted.topology, &seen, &request);
     if args.output.has_json() {
         file::read_back(&plan)?;
     }

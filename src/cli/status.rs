@@ -17,6 +17,7 @@ use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, block_on, hosts, local_help, until_interrupted};
 use crate::diagnosis::outage::HostVerdict;
 use crate::etcd::Cluster;
+use crate::evidence::recording::Evidence;
 use crate::gather::status::examine;
 use crate::report::{
     self, Depth, FileStatus, HostStatus, OUTPUT_VERSION, Status, diagnostics, text,
@@ -52,7 +53,9 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         let examined = async { examine(cluster.clone()?, topology, args.check_data).await }.await;
         let mut status = match examined {
             Err(why) if login.hosts && why.iter().all(hosts::may_be_outage) => {
-                let (evidence, verdict) = source.examine(None).await?;
+                let examined = source.examine(None).await?;
+                let (verdict, evidence) =
+                    (examined.verdict(&Evidence::default()), examined.evidence);
                 print_only_hosts(
                     &HostStatus::of_entries(&evidence.sites()),
                     verdict,
@@ -64,10 +67,15 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             status => status?,
         };
         if login.hosts {
-            let (evidence, verdict) = source.examine(Some(&status.live)).await?;
-            status = status.with_hosts(&evidence.sites());
+            let examined = source.examine(Some(&status.live)).await?;
+            let (verdict, sites) =
+                (examined.verdict(&status.evidence()), examined.evidence.sites());
+            status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
+            status.check_advice(&examined.topology, Some(sites), &verdict.incidents);
             warn_of_hosts(&status.hosts, verdict.risks, console);
+        } else {
+            status = with_checked_advice(status, topology);
         }
         console.report(status.data.warning().as_slice());
         match args.format {
@@ -124,7 +132,7 @@ async fn examine_file(file: &FleetFile, args: &args::Status, console: Console) -
         if args.format == StatusFormat::Prometheus {
             alarms = cluster.alarms(&status.live).await;
         }
-        Ok(status)
+        Ok(with_checked_advice(status, Some(&wanted.topology)))
     };
     let status = examining.await;
     let name = file.wanted().ok().map(|wanted| wanted.topology.cluster.name.clone());
@@ -143,6 +151,14 @@ fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
             Ok(Status { findings, .. }) | Err(findings) => findings.push(finding),
         }
     }
+}
+
+fn with_checked_advice(mut status: Status, file: Option<&Topology>) -> Status {
+    if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
+        let live = &status.live.clone();
+        hosts::with_file_for_advice(file, live, |file| status.check_advice(file, None, &[]));
+    }
+    status
 }
 
 fn as_text(status: &Status) -> String {
@@ -217,7 +233,8 @@ async fn watch(
     let is_screen = console.can_redraw && io::stdout().is_terminal();
     let mut last = String::new();
     while Console::has_reader() {
-        let status = examine(cluster, topology, false).await;
+        let status =
+            examine(cluster, topology, false).await.map(|it| with_checked_advice(it, topology));
         if format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;
         } else {

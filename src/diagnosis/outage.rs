@@ -1,23 +1,33 @@
 //! Why members are down, and which running members would not come back. This is pure: recorded evidence gives the same
 //! verdict as the hosts.
 
+mod fault;
+mod last_words;
 mod log_patterns;
 mod main_cause;
+mod membership;
 mod next_start;
+mod place;
+mod prospect;
 mod remedy;
+mod split;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Finding;
-use crate::cluster::member::{ClusterId, Health, MemberId, Name};
+use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostFacts, HostReport, Hosts, LastStart, Owner, RunState, Site};
+use crate::evidence::hosts::{HostReport, Hosts, Owner, RunState, Site};
+use crate::evidence::recording::Evidence;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::Cause;
 use crate::topology::{MemberSpec, Topology};
 
-pub(crate) use main_cause::{Fault, MemberOnHost};
+pub(crate) use fault::Fault;
+pub(crate) use main_cause::MemberOnHost;
+use place::Place;
 pub(crate) use remedy::Incident;
+use remedy::Remedies;
 
 /// The cluster and its hosts, as they are now.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,19 +49,23 @@ pub(crate) struct HostVerdict {
     pub risks: Vec<Finding>,
 }
 
-/// A host with the member that runs there, or should.
-struct Place<'a> {
-    site: &'a Site,
-    name: Name,
-    /// As the cluster lists it. If no member answers, as the file and the disk describe it.
-    member: Option<LiveMember>,
-    seen: Option<(&'a HostFacts, &'a LastStart)>,
+/// What the remedies are planned from, besides the hosts.
+#[derive(Clone, Copy)]
+pub(crate) struct PlanInput<'a> {
+    pub topology: &'a Topology,
+    /// If not, the topology is what `adopt` would write, and may have entries for further hosts that were read.
+    pub exists: bool,
+    /// What else the members that answer have shown.
+    pub evidence: &'a Evidence,
 }
 
 struct Outage<'a> {
-    topology: &'a Topology,
+    file: PlanInput<'a>,
+    reports: &'a [HostReport],
     live: Option<&'a Observation>,
     cluster: Option<ClusterId>,
+    /// A site with the data of the cluster, which all other data is compared with.
+    anchor: Option<&'a Site>,
     /// Whether most hosts have another cluster than the one that serves, and the file does not say which is meant.
     is_contested: bool,
     places: Vec<Place<'a>>,
@@ -63,166 +77,206 @@ impl HostEvidence {
         Hosts(self.reports.iter().map(|report| report.site.clone()).collect())
     }
 
-    pub(crate) fn verdict(&self, topology: &Topology) -> HostVerdict {
-        let outage = Outage::new(self, topology);
-        let mut faults: Vec<_> =
-            outage.places.iter().filter_map(|place| Some((place, outage.fault(place)?))).collect();
-        // Without a quorum, every member that runs complains of the others.
-        let mut waiting = Vec::new();
-        if !outage.has_quorum() && faults.iter().any(|(_, fault)| !fault.is_vague()) {
-            waiting.extend(faults.extract_if(.., |(_, fault)| fault.is_vague()));
-        }
+    pub(crate) fn verdict(&self, file: PlanInput<'_>) -> HostVerdict {
+        let outage = Outage::new(self, file);
+        let (faults, waiting) = outage.faults();
         let known = faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != Cause::Unknown);
         let explained =
             known.chain(&waiting).filter_map(|(place, _)| place.site.member_id).collect();
+        let has_a_cause = faults.iter().any(|(_, fault)| !fault.is_vague());
+        // The choice of a side decides what every host needs.
+        if let Some(split) = outage.split(&faults) {
+            return HostVerdict {
+                incidents: vec![split],
+                has_a_cause,
+                explained,
+                risks: Vec::new(),
+            };
+        }
         let is_quiet =
             |place: &&Place<'_>| faults.iter().all(|(other, _)| other.site != place.site);
         let risks = outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>());
-        let has_a_cause = faults.iter().any(|(_, fault)| !fault.is_vague());
-        HostVerdict { incidents: outage.incidents(&faults), has_a_cause, explained, risks }
+        let incidents = if faults.is_empty() {
+            Vec::new()
+        } else {
+            Remedies::new(&outage, &faults).incidents()
+        };
+        HostVerdict { incidents, has_a_cause, explained, risks }
     }
 }
 
 /// The problems that `doctor --hosts` finds on the hosts, for the tests.
 pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
-    let HostVerdict { incidents, risks, .. } = evidence.verdict(topology);
+    let file = PlanInput { topology, exists: true, evidence: &Evidence::default() };
+    let HostVerdict { incidents, risks, .. } = evidence.verdict(file);
     let certain = risks.into_iter().filter(super::needs_action);
     incidents.into_iter().map(|incident| incident.finding).chain(certain).collect()
 }
 
+type Faults<'a> = Vec<(&'a Place<'a>, Fault)>;
+
 impl<'a> Outage<'a> {
-    fn new(evidence: &'a HostEvidence, topology: &'a Topology) -> Self {
-        let live = evidence.live.as_ref();
-        let facts = evidence.reports.iter().filter_map(|report| report.site.facts().ok());
-        let mut owners: Vec<_> = facts.filter_map(|facts| facts.data.owner).collect();
+    fn new(evidence: &'a HostEvidence, file: PlanInput<'a>) -> Self {
+        let (live, topology) = (evidence.live.as_ref(), file.topology);
+        let sites = || evidence.reports.iter().map(|report| &report.site);
+        let mut owners: Vec<_> = sites().filter_map(|site| site.data()?.owner).collect();
         let named = live.map(|live| live.cluster_id).or(topology.cluster.id);
         owners.sort_by_key(|owner| Some(owner.cluster) != named);
         let most = Owner::commonest_cluster(&owners)
             .filter(|(_, members)| *members > 1 || named.is_none());
         let most = most.map(|(id, _)| id);
         // Without a quorum, the member that answers may itself be left over from before a recovery.
-        let has_quorum = live.is_some_and(|live| live.standing().has_quorum());
-        let cluster = if has_quorum { named } else { most.or(named) };
+        let serving = live.filter(|live| live.standing().has_quorum());
+        let cluster = if serving.is_some() { named } else { most.or(named) };
         let is_contested = topology.cluster.id.is_none() && most.is_some() && most != cluster;
-        let live = live.filter(|live| Some(live.cluster_id) == cluster);
+        let is_candidate = |site: &&Site| {
+            site.data().and_then(|data| data.owner).is_some_and(|it| Some(it.cluster) == cluster)
+                && serving.is_none_or(|live| !site.has_idle_data(live))
+        };
+        // Who has removed a member knows more than that member.
+        let anchor = sites().filter(is_candidate).max_by_key(|site| {
+            let peers =
+                sites().filter(|it| it.data().is_some() && !it.is_of_other_cluster_than(site));
+            let history =
+                site.history().map(|it| (it.removed.len(), it.revision, it.members.len()));
+            (peers.count(), history)
+        });
+        let is_stale = |live: &Observation| {
+            let answers = |site: &&Site| {
+                site.member_id
+                    .and_then(|id| live.member(id))
+                    .is_some_and(|it| it.endpoint.is_some())
+            };
+            let mut answering = sites().filter(answers).peekable();
+            answering.peek().is_some()
+                && answering.all(|site| anchor.is_some_and(|it| it.is_apart_from(site, &[])))
+        };
+        let live = live.filter(|live| Some(live.cluster_id) == cluster && !is_stale(live));
+        Self { is_contested, ..Self::of_cluster(&evidence.reports, file, live, cluster, anchor) }
+    }
+
+    /// The same hosts, if the data at this site were that of the cluster.
+    fn as_seen_from(&self, anchor: &'a Site) -> Self {
+        let cluster = anchor.data().and_then(|data| data.owner).map(|owner| owner.cluster);
+        Self::of_cluster(self.reports, self.file, None, cluster, Some(anchor))
+    }
+
+    fn of_cluster(
+        reports: &'a [HostReport],
+        file: PlanInput<'a>,
+        live: Option<&'a Observation>,
+        cluster: Option<ClusterId>,
+        anchor: Option<&'a Site>,
+    ) -> Self {
         let mut places: Vec<_> =
-            evidence.reports.iter().map(|report| Place::new(report, topology, live)).collect();
+            reports.iter().map(|report| Place::new(report, file.topology, live, anchor)).collect();
         places.sort_by_key(|place| (place.name.len(), place.name.clone()));
         // A member may have ended since the cluster was observed, and then refuses the connections of its peers.
         let as_it_is = |place: &Place<'_>| {
             let member = place.member.clone()?;
-            let has_ended = member.health == Health::Healthy
+            let has_ended = (member.health == Health::Healthy || live.is_none())
+                && !place.is_unstarted()
                 && place.seen.is_some_and(|(facts, last)| {
                     last.state.has_ended() && facts.process.is_none() && !facts.data.is_guess
                 });
             Some(if has_ended { LiveMember { health: Health::Dead, ..member } } else { member })
         };
-        let members = places.iter().filter_map(as_it_is).collect();
-        Self { topology, live, cluster, is_contested, places, members }
+        let mut members: Vec<_> = places.iter().filter_map(as_it_is).collect();
+        let stored = anchor
+            .and_then(Site::history)
+            .iter()
+            .flat_map(|it| &it.members)
+            .map(LiveMember::from)
+            .collect();
+        for listed in live.map_or(stored, |live| live.members.clone()) {
+            let is_known = |it: &LiveMember| it.id == listed.id || it.peer_urls == listed.peer_urls;
+            members.extend((!members.iter().any(is_known)).then_some(listed.clone()));
+        }
+        members.sort_by_key(|member| member.id);
+        Self { file, reports, live, cluster, anchor, is_contested: false, places, members }
     }
 
     fn has_quorum(&self) -> bool {
         self.live.is_some_and(|live| live.standing().has_quorum())
     }
 
+    /// The faults, and apart from them those of members that only suffer from the others.
+    fn faults(&'a self) -> (Faults<'a>, Faults<'a>) {
+        let mut faults: Vec<_> =
+            self.places.iter().filter_map(|place| Some((place, self.fault(place)?))).collect();
+        // The old address of a member that runs elsewhere is no host of its own.
+        let moved = faults.iter().filter(|(_, fault)| fault.cause == Cause::OtherAddress);
+        let moved: Vec<_> =
+            moved.filter_map(|(place, _)| Some(place.site.data()?.owner?.member)).collect();
+        let has_moved =
+            |place: &Place<'_>| place.site.member_id.is_some_and(|id| moved.contains(&id));
+        let mut waiting: Vec<_> = faults.extract_if(.., |(place, _)| has_moved(place)).collect();
+        // Without a quorum every member that runs complains of the others, and so do both ends of a broken link.
+        let is_apart = faults.iter().any(|(_, it)| it.runs && it.cause == Cause::Certificates);
+        if (!self.has_quorum() || is_apart) && faults.iter().any(|(_, fault)| !fault.is_vague()) {
+            waiting.extend(faults.extract_if(.., |(_, fault)| fault.is_vague()));
+        }
+        (faults, waiting)
+    }
+
     /// `None`: the member serves, or the cluster's own findings say all that is known.
     fn fault(&self, place: &Place<'a>) -> Option<Fault> {
         let health = place.member.as_ref().map(|member| member.health);
-        let has_failed = place.seen.is_some_and(|(_, last)| last.state == RunState::Failed);
-        match health {
-            Some(Health::Unstarted) if has_failed => return Some(self.on_host(place)?.fault()),
-            Some(Health::Healthy | Health::Behind | Health::Corrupt | Health::Unstarted) => {
-                return None;
+        if place.serves() || health == Some(Health::Corrupt) {
+            return self.rejected_by_peers(place);
+        }
+        if let Some(difference) = self.difference(place) {
+            return Some(difference);
+        }
+        let Some((_, last)) = place.seen else {
+            let is_silent = |it: &LiveMember| it.endpoint.is_none() && !it.is_heard_of();
+            let evidence = vec![place.site.facts().err()?.message.clone()];
+            return place
+                .member
+                .iter()
+                .any(is_silent)
+                .then(|| Fault::new(Cause::UnseenHost, evidence));
+        };
+        if place.is_unstarted() && last.state != RunState::Failed {
+            return None;
+        }
+        let mut fault = self.on_host(place)?.fault();
+        let was_forced_out = || self.places.iter().any(|other| other.site.has_removed(place.site));
+        match fault.cause {
+            // Its log repeats what a member that has left the cluster told it.
+            Cause::Removed if was_forced_out() => fault.cause = Cause::Stopped,
+            // The name of a host that is gone may have gone with it.
+            Cause::Names
+                if self.places.iter().any(|it| it.member.is_some() && it.seen.is_none()) =>
+            {
+                fault.is_from_facts = false;
             }
+            Cause::Unknown => fault.evidence.extend(self.words_of_peers(place)),
             _ => {}
         }
-        match place.site.facts() {
-            Ok(facts) => self.stranger(place, facts).or_else(|| Some(self.on_host(place)?.fault())),
-            Err(why) => {
-                let is_silent =
-                    |member: &LiveMember| member.endpoint.is_none() && !member.is_heard_of();
-                let evidence = vec![why.message.clone()];
-                place.member.iter().any(is_silent).then(|| Fault::new(Cause::UnseenHost, evidence))
-            }
-        }
-    }
-
-    /// Whether the host has the data of a member that must not run here.
-    fn stranger(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
-        let (Owner { member, cluster }, ours) = (facts.data.owner?, self.cluster?);
-        let found = format!("`{}`: `{}` has the data of", place.site.host, facts.data.path);
-        let (cause, evidence) = if cluster != ours {
-            (Cause::OtherCluster, format!("{found} cluster {cluster}, and its peers have {ours}"))
-        } else if self.is_removed(member) {
-            (Cause::Removed, format!("{found} member {member}, which its peers no longer list"))
-        } else {
-            return None;
-        };
-        Some(Fault { runs: facts.process.is_some(), ..Fault::new(cause, vec![evidence.into()]) })
-    }
-
-    /// Without a quorum, only the databases of its peers tell.
-    fn is_removed(&self, member: MemberId) -> bool {
-        if let Some(live) = self.live.filter(|_| self.has_quorum()) {
-            return live.member(member).is_none();
-        }
-        let mut seen = self.places.iter().filter_map(|place| place.seen);
-        seen.any(|(facts, last)| {
-            facts.data.owner.map(|it| it.cluster) == self.cluster && last.removed.contains(&member)
-        })
+        self.rejected_by_peers(place).filter(|_| fault.is_vague()).or(Some(fault))
     }
 
     fn on_host<'s>(&'s self, place: &Place<'a>) -> Option<MemberOnHost<'s>> {
-        let (facts, last_start) = place.seen?;
-        let entry = place.site.entry.as_ref().and_then(|name| self.topology.member(name));
-        let member = place.member.clone()?;
-        let at = entry.map_or_else(|| self.topology.place_of(&member), MemberSpec::place);
+        let ((facts, last_start), topology) = (place.seen?, self.file.topology);
+        let (entry, member) = (place.entry(topology), place.member.clone()?);
+        let at = entry.map_or_else(|| topology.place_of(&member), MemberSpec::place);
         let listed = self.members.iter().map(|it| (it.to_string().into(), it.peer_urls.clone()));
-        let job = Job {
+        let mut job = Job {
             live: Some(member),
             entry: entry.cloned(),
             members: listed.collect(),
             cluster: self.cluster,
             ..Job::start(place.name.clone(), at)
         };
+        // The host is judged by its own settings, and not by those that a plan would write.
+        job.entry.iter_mut().for_each(|entry| entry.host.env.clear());
         // With a quorum, a member that does not serve proves nothing about the others.
         let is_witness = |other: &&Place<'_>| {
             other.site != place.site && other.runs() && (other.serves() || !self.has_quorum())
         };
         let peers = self.places.iter().filter(is_witness);
         let peers = peers.filter_map(|other| Some((other.name.clone(), other.seen?.0))).collect();
-        let (topology, members) = (self.topology, &self.members);
-        Some(MemberOnHost { topology, members, job, facts, last_start, peers })
-    }
-}
-
-impl<'a> Place<'a> {
-    fn new(report: &'a HostReport, topology: &Topology, live: Option<&Observation>) -> Self {
-        let (site, facts) = (&report.site, report.site.facts().ok());
-        let entry = site.entry.as_ref().and_then(|name| topology.member(name));
-        let member = match live {
-            Some(live) => site.member_id.and_then(|id| live.member(id)).cloned(),
-            None => entry.map(|entry| LiveMember {
-                id: facts
-                    .and_then(|facts| facts.data.owner)
-                    .map(|it| it.member)
-                    .unwrap_or_default(),
-                name: Some(entry.name.clone()),
-                peer_urls: entry.peer_urls.clone(),
-                client_urls: entry.client_urls.clone(),
-                ..LiveMember::default()
-            }),
-        };
-        let name = site.entry.clone().or_else(|| Some(member.as_ref()?.to_string().into()));
-        let name = name.unwrap_or_else(|| site.host.as_str().into());
-        Self { site, name, member, seen: facts.zip(report.last_start.as_ref()) }
-    }
-
-    fn runs(&self) -> bool {
-        self.seen.is_some_and(|(_, last)| !last.state.has_ended())
-    }
-
-    fn serves(&self) -> bool {
-        self.member.as_ref().is_some_and(|it| matches!(it.health, Health::Healthy | Health::Behind))
+        Some(MemberOnHost { topology, members: &self.members, job, facts, last_start, peers })
     }
 }

@@ -26,15 +26,15 @@ const MANY_WATCHERS: u64 = 10_000;
 /// Bytes in a second.
 const MUCH_TRAFFIC: u64 = 10 << 20;
 
-const CLIENTS_HELP: &str =
+pub(super) const CLIENTS_HELP: &str =
     "on that host, see which clients hold the connections: `ss -tni 'sport = :2379'`";
-const FILES_HELP: &str =
+pub(super) const FILES_HELP: &str =
     "if they need that many, raise `LimitNOFILE` in etcd's unit, or the container's `ulimit`";
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     // If another port serves the metrics, they show the cause.
     let hanging = seen.members.iter().filter(|member| {
-        member.contact == Contact::Hangs && !member.process.as_ref().is_some_and(lacks_files)
+        member.contact == Contact::Hangs && !member.process.as_ref().is_some_and(is_short_of_files)
     });
     let unserved = unserved_connections(&hanging.collect::<Vec<_>>());
     [unserved, open_files(seen), memory(seen), watchers(seen), traffic(seen)]
@@ -52,16 +52,23 @@ pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
     Some(finding.help(CLIENTS_HELP).help(FILES_HELP))
 }
 
-fn lacks_files(process: &Process) -> bool {
-    let usable = process.open_files_limit.map(|limit| limit.saturating_sub(RESERVED_FILES));
-    process.open_files.zip(usable).is_some_and(|(open, usable)| open >= usable - usable / 5)
+pub(super) const fn lacks_files(open: u64, limit: u64) -> bool {
+    let usable = limit.saturating_sub(RESERVED_FILES);
+    open >= usable - usable / 5
+}
+
+fn is_short_of_files(process: &Process) -> bool {
+    process
+        .open_files
+        .zip(process.open_files_limit)
+        .is_some_and(|(open, limit)| lacks_files(open, limit))
 }
 
 fn open_files(seen: &Examination) -> Option<Finding> {
     let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
         let (open, limit) = (process.open_files?, process.open_files_limit?);
         let usable = limit.saturating_sub(RESERVED_FILES);
-        lacks_files(process).then(|| {
+        lacks_files(open, limit).then(|| {
             format!("{member} has {open} of {limit} files open, and serves no new client beyond {usable} connections")
         })
     })?;

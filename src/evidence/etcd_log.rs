@@ -1,5 +1,7 @@
 //! Reads the errors of a member's last start from the end of its log.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::base::text::Text;
@@ -7,6 +9,37 @@ use crate::evidence::secret_values;
 
 /// How many messages are kept. A member that lacks its peers repeats a handful of them.
 const KEPT: usize = 8;
+
+/// So many of the last lines show what a member thinks of its peers now.
+const RECENT: usize = 60;
+
+/// Every healthy start may log these as warnings.
+const USUAL: [&str; 12] = [
+    "simple token is not",
+    "on single port",
+    "recommended to use default name",
+    "check file permission",
+    "exist, but the permission is",
+    "eprecated",
+    "insecurely",
+    "failed to detect storage schema",
+    "cannot detect storage schema version",
+    "failed to update storage version",
+    "ignoring client auto TLS",
+    "ignoring peer auto TLS",
+];
+
+/// The fields of a line that say whom it is about.
+const REMOTE: [&str; 8] = [
+    "remote-peer-id",
+    "remote-member-id",
+    "to",
+    "remote-addr",
+    "addr",
+    "address",
+    "ip-addresses",
+    "dns-names",
+];
 
 /// How etcd begins the log of a start.
 const BEGINNINGS: [&str; 3] = ["Running: ", "etcd Version: ", "configuring peer listeners"];
@@ -50,15 +83,41 @@ pub(crate) struct EtcdLog {
     pub was_asked_to_stop: bool,
     /// Whether etcd exits after such messages.
     pub is_fatal: bool,
+    /// The last distinct errors before fatal ones, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<Text>,
+    /// What it has lately said about others, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub complaints: Vec<Complaint>,
 }
 
-/// A line of etcd's JSON log. The other fields may hold keys of the application, and are never shown.
+/// A warning or an error about a peer or a client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Complaint {
+    pub text: Text,
+    /// The member ids, addresses and host names in it.
+    pub about: BTreeSet<String>,
+    /// How often it was repeated.
+    pub times: usize,
+}
+
+#[derive(Clone)]
+struct Line {
+    weight: Weight,
+    text: String,
+    /// The values of its fields in [`REMOTE`].
+    remote: String,
+}
+
+/// A line of etcd's JSON log. The other fields may hold keys of the application, so only those in [`REMOTE`] are used.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct JsonLine {
     level: String,
     msg: String,
     error: Option<String>,
+    #[serde(flatten)]
+    fields: serde_json::Map<String, serde_json::Value>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,41 +135,112 @@ impl EtcdLog {
         let (mut all, mut was_asked_to_stop) = (Vec::new(), false);
         for source in sources {
             let lines: Vec<_> = source.lines().map(read_line).collect();
-            let last = |words: &[&str]| lines.iter().rposition(|(_, text)| has_any(text, words));
+            let last = |words: &[&str]| lines.iter().rposition(|it| has_any(&it.text, words));
             let (begin, signal) = (last(&BEGINNINGS).max(last(&REJECTIONS)), last(&SIGNALS));
             was_asked_to_stop |= signal > begin;
             all.extend(lines.iter().skip(begin.max(signal).unwrap_or_default()).cloned());
         }
-        all.retain(|(weight, text)| {
-            let is_noise = *weight == Weight::Routine || text.is_empty() || has_any(text, &NOISE);
-            *weight == Weight::Fatal || !(was_asked_to_stop || is_noise)
+        let shown =
+            |text: &str| Text::from(secret_values::hidden_in(text, secrets).replace('`', "'"));
+        let recent = all.iter().rev().take(RECENT).filter(|line| line.is_telling());
+        let complaints = if was_asked_to_stop { Vec::new() } else { complaints(recent, shown) };
+        all.retain(|line| {
+            line.weight == Weight::Fatal || (!was_asked_to_stop && line.is_telling())
         });
-        let gravest = all.iter().map(|(weight, _)| *weight).max();
-        let mut messages = Vec::new();
-        for (_, text) in all.iter().rev().filter(|(weight, _)| Some(*weight) == gravest) {
-            let text = Text::from(secret_values::hidden_in(text, secrets).replace('`', "'"));
-            if messages.len() < KEPT && !messages.contains(&text) {
-                messages.push(text);
+        let distinct = |weight| {
+            let mut messages = Vec::new();
+            for line in all.iter().rev().filter(|line| Some(line.weight) == weight) {
+                let text = shown(&line.text);
+                if messages.len() < KEPT && !messages.contains(&text) {
+                    messages.push(text);
+                }
             }
-        }
+            messages
+        };
+        let gravest = all.iter().map(|line| line.weight).max();
         let is_fatal = gravest == Some(Weight::Fatal);
-        Self { messages, was_asked_to_stop: was_asked_to_stop && !is_fatal, is_fatal }
+        Self {
+            messages: distinct(gravest),
+            was_asked_to_stop: was_asked_to_stop && !is_fatal,
+            is_fatal,
+            earlier: distinct(is_fatal.then_some(Weight::Failure)),
+            complaints,
+        }
+    }
+
+    /// The log of a member that serves matters only for what it says of others.
+    pub(crate) fn of_witness(self) -> Self {
+        Self { complaints: self.complaints, ..Self::default() }
+    }
+
+    pub(crate) fn texts_mut(&mut self) -> impl Iterator<Item = &mut Text> {
+        let complaints = self.complaints.iter_mut().map(|complaint| &mut complaint.text);
+        self.messages.iter_mut().chain(&mut self.earlier).chain(complaints)
     }
 
     /// For a unit that requires another, which has failed.
     pub(crate) fn of_dependency(unit: &str) -> Self {
         let message = format!("it requires `{unit}`, and that dependency has failed");
-        Self { messages: vec![message.into()], was_asked_to_stop: false, is_fatal: true }
+        Self { messages: vec![message.into()], is_fatal: true, ..Self::default() }
     }
+}
+
+impl Line {
+    fn is_telling(&self) -> bool {
+        self.weight > Weight::Routine
+            && !self.text.is_empty()
+            && !has_any(&self.text, &NOISE)
+            && !has_any(&self.text, &USUAL)
+    }
+
+    /// etcd 3.4 has no fields, and names the package that talks to others.
+    fn subjects(&self) -> BTreeSet<String> {
+        let is_plain =
+            self.text.starts_with("rafthttp: ") || self.text.contains("rejected connection");
+        let all = format!("{} {}", self.remote, self.text);
+        let words = all.split(|it: char| !it.is_ascii_alphanumeric() && !".-_:".contains(it));
+        // Only an IPv6 address has several colons.
+        let words = words.map(|word| word.trim_matches(['.', ':'])).map(|word| {
+            word.split_once(':').filter(|(_, port)| !port.contains(':')).map_or(word, |it| it.0)
+        });
+        let is_id = |word: &str| word.len() > 11 && word.bytes().all(|it| it.is_ascii_hexdigit());
+        let is_subject = |word: &&str| word.contains(['.', ':']) || is_id(word);
+        let subjects = words.filter(is_subject).filter(|_| is_plain || !self.remote.is_empty());
+        subjects.map(str::to_owned).collect()
+    }
+}
+
+/// Lines that differ only in a port or a count are one complaint.
+fn complaints<'l>(
+    newest_first: impl Iterator<Item = &'l Line>,
+    shown: impl Fn(&str) -> Text,
+) -> Vec<Complaint> {
+    let gist = |text: &Text| text.as_str().replace(|it: char| it.is_ascii_digit(), "");
+    let mut all = Vec::<Complaint>::new();
+    for line in
+        newest_first.filter(|line| line.weight == Weight::Failure || !line.remote.is_empty())
+    {
+        let (text, about) = (shown(&line.text), line.subjects());
+        match all.iter_mut().find(|known| known.about == about && gist(&known.text) == gist(&text))
+        {
+            Some(known) => known.times += 1,
+            None if about.is_empty() => {}
+            None => all.push(Complaint { text, about, times: 1 }),
+        }
+    }
+    all.truncate(KEPT);
+    all
 }
 
 fn has_any(text: &str, words: &[&str]) -> bool {
     words.iter().any(|words| text.contains(words))
 }
 
-fn read_line(line: &str) -> (Weight, String) {
+fn read_line(line: &str) -> Line {
+    let mut remote = String::new();
     let (weight, text) = match (structured(line), line.split_once(" | ")) {
-        (Some(JsonLine { level, msg, error }), _) => {
+        (Some(JsonLine { level, msg, error, fields }), _) => {
+            remote.extend(REMOTE.iter().filter_map(|name| Some(fields.get(*name)?.to_string())));
             let weight = match (&*level, &error) {
                 ("fatal" | "panic", _) => Weight::Fatal,
                 ("error", _) | ("warn", Some(_)) => Weight::Failure,
@@ -128,7 +258,8 @@ fn read_line(line: &str) -> (Weight, String) {
     };
     let ends_etcd = ["panic: ", "fatal error: "].iter().any(|words| text.starts_with(words))
         || text.contains("permanently removed");
-    (if ends_etcd || has_any(&text, &REJECTIONS) { Weight::Fatal } else { weight }, text)
+    let weight = if ends_etcd || has_any(&text, &REJECTIONS) { Weight::Fatal } else { weight };
+    Line { weight, text, remote }
 }
 
 /// `--log-format console` has the time, the level, the caller and the message between tabs, and the rest as JSON.

@@ -9,6 +9,7 @@ mod disks;
 mod drift;
 mod facts;
 mod last_start;
+mod own_writes;
 mod readiness;
 mod stored_members;
 mod supervisor;
@@ -28,10 +29,10 @@ pub(crate) use container::{Compose, Container, Recreation, Standalone, Unsupport
 pub(crate) use disks::{AtBoot, FileSystem, ListedMount};
 pub(crate) use drift::{Drift, covers, has_other_scheme, variables};
 pub(crate) use facts::{
-    DataDirectory, DataState, HostFacts, HostIdentity, LackingTools, Owner, RunningEtcd,
+    DataDirectory, DataState, History, HostFacts, HostIdentity, LackingTools, Owner, RunningEtcd,
 };
 pub use last_start::HostReport;
-pub(crate) use last_start::{LastStart, RunState};
+pub(crate) use last_start::{LastStart, OpenFiles, RunState};
 pub(crate) use readiness::{FileState, KeyPair, Listener, Reach, Readiness, image_version};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};

@@ -13,6 +13,7 @@ use crate::evidence::remains::Remains;
 use crate::gather::look::is_silence;
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyFile};
+use crate::plan::advice::make_with_advice;
 use crate::plan::document::Document;
 use crate::plan::make::make;
 use crate::plan::recovery::stopped_members;
@@ -90,7 +91,7 @@ pub async fn plan_live(
     if flags.checks_hosts || syncs_settings {
         seen.evidence.hosts = gather::host_facts(hosts, &seen).await;
     }
-    let plan = make(topology, &seen, request);
+    let plan = make_with_advice(topology, &seen, request);
     if probes_hosts || !flags.checks_hosts || !plan.applyable {
         return Ok(plan);
     }
@@ -98,7 +99,7 @@ pub async fn plan_live(
     let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(&seen)).await;
     let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
     seen.evidence.checks.extend(findings.into_iter().chain([Finding::warning("W0510", message)]));
-    Ok(make(topology, &seen, request))
+    Ok(make_with_advice(topology, &seen, request))
 }
 
 /// Adds the evidence that `recover` gathers.

@@ -34,6 +34,7 @@ pub(crate) async fn assess(
     let named = file.map(|file| &file.cluster);
     let name = named.map(|named| named.name.as_str());
     let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
+    status.broken_links = cluster.broken_links();
     status.findings.splice(0..0, named.and_then(|named| named.check_id(live).err()));
     let certificates = cluster.certificates(live, file, took);
     let compared = async {

@@ -13,7 +13,7 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::{HostStates, second_cluster};
 use crate::etcd::fault_of_key_pair;
 use crate::evidence::features::crosses;
-use crate::evidence::hosts::{MemberChanges, Supervisor, variables};
+use crate::evidence::hosts::{Hosts, MemberChanges, Supervisor, variables};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::secret_values::Secrets;
 use crate::evidence::v2::WITHOUT_V2;
@@ -22,7 +22,7 @@ use crate::machines::{HostDriver, Machines, data_owner};
 use crate::plan::document::Document;
 use crate::plan::host_settings::key_pairs;
 use crate::plan::job::Job;
-use crate::plan::preflight::{emptiness, review};
+use crate::plan::preflight::{emptiness, review, set_aside};
 use crate::plan::purpose::Purpose;
 use crate::plan::upgrade;
 use crate::plan::wipe_or_keep_data::CannotKeep;
@@ -100,6 +100,10 @@ impl Machines {
             findings.extend(process.check_etcd().err());
         }
         findings.extend(check_key_pairs(plan, &jobs));
+        if let HostDriver::Process(process) = &self.driver {
+            let sites = process.examine(&plan.base).await.into_iter().map(|report| report.site);
+            findings.extend(set_aside::warnings(plan, &jobs, &Hosts(sites.collect())));
+        }
         // The script that takes data away would find that out only after the member's removal.
         if let HostDriver::Process(_) = self.driver {
             let takes_data =

@@ -53,6 +53,11 @@ impl Draft {
         })
     }
 
+    /// A plan whose findings are to be edited.
+    pub(super) const fn of(plan: Document) -> Self {
+        Self(plan)
+    }
+
     /// A saved plan without its findings, so that it can be judged again.
     pub(super) fn reopen(saved: &Document) -> Self {
         let mut draft = Self(saved.clone());

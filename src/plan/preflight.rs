@@ -9,6 +9,7 @@ mod moves;
 mod peers;
 pub(crate) mod reboots;
 mod removed_data;
+pub(crate) mod set_aside;
 mod side_effects;
 
 use std::collections::BTreeSet;
@@ -66,6 +67,7 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
     review.findings.extend(reviewer.of_moves());
     review.findings.extend(reviewer.of_side_effects());
     review.findings.extend(reviewer.of_logs().err());
+    review.findings.extend(set_aside::warnings(plan, &reviewer.jobs, hosts));
     for job in reviewer.jobs.iter().filter(|job| job.starts()) {
         let changes = match reviewer.facts_before(job) {
             Ok(facts) => {
@@ -209,7 +211,10 @@ impl Reviewer<'_> {
         };
         let found = obstacles(&start).into_iter().filter(|obstacle| {
             obstacle.is_certain()
-                && !matches!(obstacle.cause, Cause::Settings | Cause::Address | Cause::Network)
+                && !matches!(
+                    obstacle.cause,
+                    Cause::Settings | Cause::Address | Cause::Network | Cause::Names
+                )
         });
         found.map(|obstacle| as_warning("W0520", obstacle.finding)).collect()
     }
@@ -381,7 +386,7 @@ impl Reviewer<'_> {
         let Some(site) = self.hosts.of_job(job) else {
             let message =
                 format!("there is no information about {} on `{}`", job.member, job.place().host);
-            return Err(Finding::refusal("E0517", message)
+            return Err(Finding::refusal(code::HOST_NOT_READ, message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`"));
         };
         site.facts().map_err(Clone::clone)

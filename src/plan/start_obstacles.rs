@@ -79,7 +79,7 @@ impl Obstacle {
 
 type Check = (Cause, fn(&Start<'_>) -> Vec<Finding>);
 
-/// If one of these checks fails, the others are skipped: they would only report the same cause in other words.
+/// If one of these checks fails, most others are skipped: they would only report the same cause in other words.
 const PREREQUISITES: &[Check] = &[
     (Cause::Program, program::exists),
     (Cause::Supervisor, supervisor::can_start),
@@ -128,6 +128,7 @@ const READINESS: &[Check] = &[
     (Cause::Certificates, certificates::are_readable),
     (Cause::Certificates, certificates::match_their_keys),
     (Cause::Certificates, certificates::are_valid),
+    (Cause::Names, network::names_resolve),
     (Cause::Network, network::members_reach_each_other),
     (Cause::Unsupported, warn_about_skipped_checks),
 ];
@@ -145,10 +146,10 @@ pub(crate) fn obstacles(start: &Start<'_>) -> Vec<Obstacle> {
         }
         None => start.run(PREREQUISITES),
     };
-    if !found.iter().any(Obstacle::is_certain) {
-        found.extend(start.run(INSTALLATION));
-        found.extend(start.run(READINESS));
-    }
+    let is_blocked = found.iter().any(Obstacle::is_certain);
+    let mut others = [start.run(INSTALLATION), start.run(READINESS)].concat();
+    others.retain(|other| !is_blocked || start.is_independent(other));
+    found.extend(others);
     // If all settings are lost, that is said first.
     if settings::are_not_lost(start).is_empty() { [of_boot, found] } else { [found, of_boot] }
         .concat()
@@ -158,6 +159,18 @@ impl Start<'_> {
     /// For the released `machines::preflight`, whose callers supply no other facts.
     pub(crate) fn check_readiness(&self) -> impl Iterator<Item = Finding> {
         self.run(READINESS).into_iter().map(|obstacle| obstacle.finding)
+    }
+
+    /// Whether an obstacle will still be there once a missing prerequisite is in place.
+    fn is_independent(&self, obstacle: &Obstacle) -> bool {
+        use Cause::{Certificates, FullDisk, Mount, Rights, UnwritableDisk};
+        let HostFacts { stored, is_taken, readiness, .. } = self.facts;
+        let is_known = stored.as_ref().is_some_and(|stored| has_urls(&stored.values()));
+        is_known
+            && !is_taken
+            && !readiness.lacks_account
+            && obstacle.is_certain()
+            && [Certificates, FullDisk, Mount, Rights, UnwritableDisk].contains(&obstacle.cause)
     }
 
     fn run(&self, checks: &[Check]) -> Vec<Obstacle> {

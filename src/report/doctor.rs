@@ -16,10 +16,14 @@ use crate::cluster::quorum::Standing;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, Incident};
 use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
+use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::advice::Advisor;
 use crate::report::aligned::bare;
+use crate::report::status::check_advice;
 use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
 use crate::report::{Depth, OUTPUT_VERSION, Status, code, counted};
 use crate::safety::{known_bugs_of, unfinished_apply};
+use crate::topology::Topology;
 
 /// After this many lines, the first one has left a small terminal.
 const SCREEN: usize = 40;
@@ -122,6 +126,16 @@ impl Checkup {
         Self { causes: incidents, hosts: Some(evidence), ..self }
     }
 
+    /// Plans each command that the helps offer.
+    pub(crate) fn check_advice(&mut self, topology: &Topology, status: &Status) {
+        let hosts = self.hosts.as_ref().map(HostEvidence::sites);
+        let evidence = Evidence { hosts, ..status.evidence() };
+        let seen = &Recording { live: status.live.clone(), evidence };
+        for findings in [&mut self.findings, &mut self.warnings] {
+            check_advice(findings, Advisor { topology, seen, refused: None }, &self.causes);
+        }
+    }
+
     /// `alarms` are those that the backup would bring back.
     pub(crate) fn of_backup(file: &str, alarms: Vec<Finding>, seen: Examination) -> Self {
         Self::new(file, &now(), [diagnose(&seen), alarms].concat(), seen)
@@ -186,17 +200,28 @@ impl Checkup {
         self.causes.len().max(usize::from(is_full && self.hosts.is_some()))
     }
 
-    /// In an outage, nothing competes with its causes for the screen. All else takes a line each, and the notes are only
-    /// counted if even that is too much.
+    /// In an outage, only what is about its members competes with its causes for the screen. All else takes a line each,
+    /// and the notes are only counted if even that is too much.
     fn of_outage(&self, mut blocks: Vec<Vec<String>>) -> Vec<Vec<String>> {
         let causes = self.problems().take(self.incidents());
         blocks.extend(causes.map(|cause| text::finding("Problem: ", cause)));
-        let others = self.problems().skip(self.incidents());
+        let is_about_outage = |finding: &&Finding| {
+            let mut words = finding.message.as_str().split([' ', ',', ':', '`']);
+            words.any(|word| {
+                self.causes.iter().flat_map(|it| &it.members).any(|name| **name == *word)
+            })
+        };
+        let (related, others): (Vec<_>, Vec<_>) =
+            self.problems().skip(self.incidents()).partition(is_about_outage);
+        let (related_notes, notes): (Vec<_>, Vec<_>) =
+            self.warnings.iter().partition(is_about_outage);
+        blocks.extend(related.into_iter().map(|problem| text::finding("Problem: ", problem)));
+        blocks.extend(related_notes.into_iter().map(|note| text::finding("Note: ", note)));
         let mut others: Vec<_> =
-            others.map(|other| in_one_line("Also, see `-v`: ", other)).collect();
+            others.into_iter().map(|other| in_one_line("Also, see `-v`: ", other)).collect();
         let lines = blocks.iter().map(|block| block.len() + 1).sum::<usize>() + others.len();
-        if lines + self.warnings.len() <= OUTAGE_LINES {
-            others.extend(self.warnings.iter().map(|note| in_one_line("Note: ", note)));
+        if lines + notes.len() <= OUTAGE_LINES {
+            others.extend(notes.into_iter().map(|note| in_one_line("Note: ", note)));
         }
         blocks.push(others);
         blocks

@@ -3,7 +3,6 @@
 //! A rule does not know the command line, and writes `etcdplan apply -f FILE`. Plans and JSON keep those words, so that
 //! no id depends on how a command was typed.
 
-use std::mem;
 use std::ops::Range;
 
 use crate::base::finding::Finding;
@@ -48,12 +47,14 @@ pub(crate) fn complete_without_file(
     access: &str,
 ) {
     for finding in findings {
-        let mut file = None;
-        for help in mem::take(&mut finding.help) {
-            let mut parts = Help::from(&help);
+        let all: Vec<_> = finding.help.drain(..).map(|help| Help::from(&help)).collect();
+        let (mut file, has_command) = (None, all.iter().flat_map(|help| &help.0).any(needs_file));
+        let is_about_file =
+            |part: &Part| needs_file(part) || (has_command && matches!(part, Part::Field(_)));
+        for mut parts in all {
             file.take_if(|_| parts.is_alternative());
             if file.is_none()
-                && parts.0.iter().any(needs_file)
+                && parts.0.iter().any(is_about_file)
                 && let Some(name) = files.next()
             {
                 let adopt = format!("write a topology file: `etcdplan adopt {access} -o {name}`");
@@ -77,13 +78,8 @@ pub(crate) fn complete_without_file(
 }
 
 fn needs_file(part: &Part) -> bool {
-    match part {
-        Part::Command { program: Program::Etcdplan, arguments } => {
-            place_of_file(arguments).is_some() && !is_doctor(arguments)
-        }
-        Part::Field(_) => true,
-        _ => false,
-    }
+    matches!(part, Part::Command { program: Program::Etcdplan, arguments }
+        if place_of_file(arguments).is_some() && !is_doctor(arguments))
 }
 
 fn is_doctor(arguments: &[String]) -> bool {

@@ -11,14 +11,18 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::diagnosis::outage::HostVerdict;
+use crate::diagnosis::outage::{HostVerdict, Incident};
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
 use crate::evidence::hosts::Hosts;
+use crate::evidence::links::BrokenLink;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::advice::Advisor;
 use crate::report::members::{condition, state};
 use crate::report::{Cell, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
+use crate::topology::Topology;
 
 pub(crate) use fleet::FileStatus;
 pub(crate) use hosts::HostStatus;
@@ -43,6 +47,7 @@ pub(crate) struct Status {
     /// Absent without `--check-data`.
     pub verification: Option<Verification>,
     databases: Databases,
+    pub broken_links: Vec<BrokenLink>,
     pub certificates: Certificates,
     /// Empty without `--hosts`.
     pub hosts: Vec<HostStatus>,
@@ -106,6 +111,31 @@ impl Status {
         self.findings.push(finding);
     }
 
+    /// What a plan would know of the cluster besides its members.
+    pub(crate) fn evidence(&self) -> Evidence {
+        Evidence {
+            data: self.data.clone(),
+            databases: self.databases.clone(),
+            certificates: self.certificates.clone(),
+            broken_links: self.broken_links.clone(),
+            ..Evidence::default()
+        }
+    }
+
+    /// Plans each command that the helps offer. The `checked` findings have been through that.
+    pub(crate) fn check_advice(
+        &mut self,
+        topology: &Topology,
+        hosts: Option<Hosts>,
+        checked: &[Incident],
+    ) {
+        let evidence = Evidence { hosts, ..self.evidence() };
+        let seen = &Recording { live: self.live.clone(), evidence };
+        for findings in [&mut self.findings, &mut self.warnings] {
+            check_advice(findings, Advisor { topology, seen, refused: None }, checked);
+        }
+    }
+
     /// Adds what was seen on the members' hosts.
     pub(crate) fn with_hosts(self, hosts: &Hosts) -> Self {
         Self { hosts: HostStatus::all(&self.live, hosts), ..self }
@@ -163,6 +193,13 @@ impl Status {
     }
 }
 
+/// The remedy of an incident was planned for the hosts as they will be after its repairs.
+pub(super) fn check_advice(findings: &mut [Finding], advisor: Advisor<'_>, incidents: &[Incident]) {
+    advisor.check(findings, |finding| {
+        incidents.iter().all(|it| it.finding.message != finding.message)
+    });
+}
+
 /// What is wrong with a live cluster, and then with its members.
 pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     let troubles = troubles(live).into_iter();
@@ -210,10 +247,10 @@ fn down(live: &Observation, member: &LiveMember) -> Finding {
             .detail(format!(
                 "the etcd at its address belongs to cluster {other}, and must stay down"
             ))
-            .help(format!(
-                "stop that etcd, move its data away, and replace the member: {}",
-                plan("replace")
-            ));
+            .detail("it may have acknowledged writes that this cluster lacks")
+            .help("to compare both sides first: `etcdplan doctor -f FILE --hosts`")
+            .help("otherwise stop that etcd, and move its data away")
+            .help(format!("then replace the member: {}", plan("replace")));
     }
     let why = "to see why: `etcdplan doctor -f FILE --hosts`";
     if member.health.may_run() {
@@ -222,7 +259,7 @@ fn down(live: &Observation, member: &LiveMember) -> Finding {
     if member.health == Health::Unstarted {
         // The member has no data or name yet, so only its peer URL identifies it.
         let address = format!("it was added with the peer URL {}", code(&member.peer_urls));
-        return finding.detail(address).help("start it");
+        return finding.detail(address).help(why);
     }
     finding
         .help(why)

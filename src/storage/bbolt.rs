@@ -45,6 +45,9 @@ enum Seek<'a> {
 /// The size of a page header, and of the bucket header before an inline page.
 const HEAD: usize = 16;
 
+/// No valid tree is deeper, and a damaged one may have cycles.
+const DEPTH: usize = 32;
+
 /// The first field of a meta page.
 const MAGIC: u32 = 0xed0c_daed;
 
@@ -183,7 +186,7 @@ impl BoltDatabase {
     }
 
     /// Where these small buckets and the tree of buckets are, as far as the pages that the file has so far show that.
-    pub(super) fn offsets_of(&self, buckets: &[&[u8]]) -> Vec<u64> {
+    pub(super) fn ranges_of(&self, buckets: &[&[u8]]) -> Vec<Range<u64>> {
         let mut pages = BTreeSet::new();
         for page in buckets.iter().filter_map(|name| self.root_of(name)).chain(self.page(self.root))
         {
@@ -191,10 +194,20 @@ impl BoltDatabase {
             pages.extend(children.filter_map(|(_, child)| page.number(child.start, 8)));
             pages.insert(page.offset / self.page_size);
         }
-        let with_overflow = pages
-            .into_iter()
-            .filter_map(|number| Some(number..=number + self.page(number)?.number(12, 4)?));
-        with_overflow.flatten().map(|number| number * self.page_size).collect()
+        pages.into_iter().filter_map(|number| self.range(number)).collect()
+    }
+
+    /// The same for the pages on the way to one key of a bucket, or else to its last key.
+    pub(super) fn ranges_to(&self, bucket: &[u8], key: Option<&[u8]>) -> Vec<Range<u64>> {
+        let below = |page: &BoltPage| self.child(page, key.map_or(Seek::Last, Seek::Key));
+        let path = std::iter::successors(self.root_of(bucket), below).take(DEPTH);
+        path.filter_map(|page| self.range(page.offset / self.page_size)).collect()
+    }
+
+    /// The bytes of a page and of its overflow pages.
+    fn range(&self, number: u64) -> Option<Range<u64>> {
+        let page = self.page(number)?;
+        Some(page.offset..page.offset + u64::try_from(page.bytes.len()).ok()?)
     }
 
     /// Clears all alarms: the members that raised them will not be in the restored cluster.
@@ -226,6 +239,10 @@ impl BoltDatabase {
 
     pub(super) fn last_key(&self, bucket: &[u8]) -> Option<Vec<u8>> {
         self.bucket(bucket, Seek::Last)?.entries().last().map(|(key, _)| key.to_vec())
+    }
+
+    pub(super) fn has_last_leaf(&self, bucket: &[u8]) -> bool {
+        self.bucket(bucket, Seek::Last).is_some()
     }
 
     fn number(&self, key: &[u8]) -> Option<u64> {
@@ -267,20 +284,19 @@ impl BoltDatabase {
         self.descend(self.page(root)?, seek)
     }
 
-    fn descend(&self, mut page: BoltPage, seek: Seek<'_>) -> Option<BoltPage> {
-        // Limit the depth: no valid tree is deeper, and a damaged one may have cycles.
-        for _ in 0..32 {
-            if page.is_leaf() {
-                return Some(page);
-            }
-            let below = match seek {
-                Seek::Key(key) => page.entries().take_while(|(first, _)| *first <= key).last(),
-                Seek::Last => page.entries().last(),
-            };
-            let (_, child) = below.or_else(|| page.entries().next())?;
-            page = self.page(page.number(child.start, 8)?)?;
-        }
-        None
+    fn descend(&self, page: BoltPage, seek: Seek<'_>) -> Option<BoltPage> {
+        let mut path = std::iter::successors(Some(page), |page| self.child(page, seek)).take(DEPTH);
+        path.find(BoltPage::is_leaf)
+    }
+
+    fn child(&self, page: &BoltPage, seek: Seek<'_>) -> Option<BoltPage> {
+        let below = match seek {
+            _ if page.is_leaf() => return None,
+            Seek::Key(key) => page.entries().take_while(|(first, _)| *first <= key).last(),
+            Seek::Last => page.entries().last(),
+        };
+        let (_, child) = below.or_else(|| page.entries().next())?;
+        self.page(page.number(child.start, 8)?)
     }
 
     /// Reads a page and its overflow pages.

@@ -1,38 +1,71 @@
-//! A few pages of a database on another host, which show its members without a program there.
+//! A few pages of a database on another host, which show its members and its last write without a program there.
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
+use super::backup_contents;
 use super::bbolt::BoltDatabase;
+use crate::base::text::sha256;
+use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
-use crate::evidence::hosts::StoredMembers;
+use crate::evidence::hosts::{History, StoredMembers};
+
+/// More than etcd's largest request. Only a damaged page claims to be longer.
+const LONGEST_PAGE: u64 = 16 << 20;
 
 /// A sparse file without a name, which has only the parts that were added.
 #[derive(Debug)]
 pub(crate) struct DatabaseExcerpt {
     file: File,
-    offsets: BTreeSet<u64>,
+    added: Vec<Range<u64>>,
+    /// Whether etcd has written to the database between two parts.
+    pub has_changed: bool,
+}
+
+/// What an excerpt is read for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Wanted<'a> {
+    Members,
+    /// The members, and the last write.
+    History,
+    /// The write at the revision of this one.
+    Write(&'a Write),
+}
+
+/// One write of a key. It is only ever compared, so that no key or value gets into any output.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Write {
+    /// Its key in bbolt, which begins with its revision.
+    position: Vec<u8>,
+    digest: String,
+}
+
+impl Write {
+    pub(super) fn revision(&self) -> u64 {
+        self.position.first_chunk().copied().map(u64::from_be_bytes).unwrap_or_default()
+    }
 }
 
 impl DatabaseExcerpt {
     pub(crate) fn new(size: u64) -> io::Result<Self> {
         let file = tempfile::tempfile()?;
         file.set_len(size)?;
-        Ok(Self { file, offsets: BTreeSet::new() })
+        Ok(Self { file, added: Vec::new(), has_changed: false })
     }
 
     /// A database on this machine. `None`: it is missing, empty or closed to this user.
     pub(crate) fn whole(path: &Path) -> Option<Self> {
         let file =
             File::open(path).ok().filter(|file| file.metadata().is_ok_and(|it| it.len() > 0))?;
-        Some(Self { file, offsets: BTreeSet::new() })
+        Some(Self { file, added: Vec::new(), has_changed: false })
     }
 
     pub(crate) fn add(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.offsets.insert(offset);
+        self.added.push(offset..offset + u64::try_from(bytes.len()).map_err(io::Error::other)?);
         self.file.write_all_at(bytes, offset)
     }
 
@@ -42,23 +75,62 @@ impl DatabaseExcerpt {
             .is_err_and(|why| why.kind() == io::ErrorKind::InvalidData)
     }
 
-    /// The length of a page, and the offsets of those that [`Self::members`] needs next.
-    pub(crate) fn lacking(&self) -> Option<(u64, Vec<u64>)> {
-        let database = BoltDatabase::from_file(&self.file).ok()?;
-        let mut offsets = database.offsets_of(&[b"members", b"members_removed", b"meta"]);
-        offsets.retain(|offset| !self.offsets.contains(offset));
-        (!offsets.is_empty()).then_some((database.page_size, offsets))
+    /// The parts that are needed next.
+    pub(crate) fn lacking(&self, wanted: Wanted<'_>) -> Vec<Range<u64>> {
+        let Ok(database) = BoltDatabase::from_file(&self.file) else { return Vec::new() };
+        let of_members = || database.ranges_of(&[b"members", b"members_removed", b"meta"]);
+        let mut ranges = match wanted {
+            Wanted::Members => of_members(),
+            Wanted::History => [of_members(), database.ranges_to(b"key", None)].concat(),
+            Wanted::Write(write) => {
+                [database.ranges_of(&[]), database.ranges_to(b"key", Some(&write.position))]
+                    .concat()
+            }
+        };
+        ranges
+            .retain(|range| !self.added.contains(range) && range.end - range.start <= LONGEST_PAGE);
+        ranges
     }
 
     pub(crate) fn members(&self) -> Option<StoredMembers> {
         let database = BoltDatabase::from_file(&self.file).ok()?;
-        // etcd writes ids without leading zeros.
-        let id = |key: &Vec<u8>| format!("{:0>16}", str::from_utf8(key).ok()?).parse().ok();
         Some(StoredMembers {
             index: database.index(),
             in_database: database.members().iter().map(LiveMember::from).collect(),
-            removed: database.keys(b"members_removed").iter().filter_map(id).collect(),
+            removed: removed(&database),
             ..StoredMembers::default()
         })
     }
+
+    pub(super) fn history(&self) -> Option<History> {
+        let database = BoltDatabase::from_file(&self.file).ok()?;
+        // A damaged tree must not pass for an empty one.
+        let is_read = !self.has_changed && database.has_last_leaf(b"key");
+        Some(History {
+            revision: is_read.then(|| backup_contents::revision(&database)),
+            members: database.members(),
+            removed: removed(&database),
+            ..History::default()
+        })
+    }
+
+    pub(super) fn last_write(&self) -> Option<Write> {
+        let database = BoltDatabase::from_file(&self.file).ok().filter(|_| !self.has_changed)?;
+        write(&database, database.last_key(b"key")?)
+    }
+
+    /// The write that this database has at the revision of another one.
+    pub(super) fn write_at(&self, other: &Write) -> Option<Write> {
+        write(&BoltDatabase::from_file(&self.file).ok()?, other.position.clone())
+    }
+}
+
+fn write(database: &BoltDatabase, position: Vec<u8>) -> Option<Write> {
+    Some(Write { digest: sha256(&database.get(b"key", &position)?), position })
+}
+
+fn removed(database: &BoltDatabase) -> BTreeSet<MemberId> {
+    // etcd writes ids without leading zeros.
+    let id = |key: &Vec<u8>| format!("{:0>16}", str::from_utf8(key).ok()?).parse().ok();
+    database.keys(b"members_removed").iter().filter_map(id).collect()
 }

@@ -187,7 +187,7 @@ impl MemberSpec {
     }
 
     /// Fills in the defaults. Service URLs are not used as listen URLs: a member cannot bind to them.
-    pub(super) fn complete(&mut self, defaults: &HostDefaults, services: &BTreeSet<Url>) {
+    pub(crate) fn complete(&mut self, defaults: &HostDefaults, services: &BTreeSet<Url>) {
         self.host.address = self.address().to_owned();
         let host = &mut self.host;
         if host.listen_peer_urls.is_empty() {

@@ -68,7 +68,8 @@ fn only_a_majority_without_data_leads_to_a_recovery() {
     let mut evidence = mixed("debian.all-stopped", 2, "debian.deleted-data");
     evidence["evidence"]["reports"][2]["lastStart"]["isDatabaseDamaged"] = true.into();
     let told = problems(&evidence);
-    assert!(told.contains("`etcdplan recover -f FILE --lost h2`"), "{told}");
+    // `recover` refuses `--lost` for a member whose disk still has a log.
+    assert!(told.contains("`etcdplan recover -f FILE`") && !told.contains("--lost"), "{told}");
     assert!(!told.contains("--restart") && !told.contains("--replace"), "{told}");
 }
 
@@ -81,7 +82,8 @@ fn a_member_whose_peers_have_another_cluster_id_is_never_started() {
             "00000000000000aa".into();
     }
     let told = problems(&evidence);
-    assert!(told.contains("h2 belongs to another cluster, and must stay down"), "{told}");
+    let (first_way, _) = told.split_once("or, to keep the data of h2").unwrap();
+    assert!(first_way.contains("--restart h1 --restart h3`"), "{told}");
     assert!(!told.contains("--restart h2"), "{told}");
 }
 
@@ -154,4 +156,58 @@ fn a_peer_that_has_lost_its_settings_proves_nothing_about_certificates() {
     evidence["evidence"]["reports"][2]["facts"]["process"] = Value::Null;
     let told = problems(&evidence);
     assert!(told.contains("lost the settings of h2") && !told.contains("certificate"), "{told}");
+}
+
+#[test]
+fn hosts_that_are_off_are_lost_only_if_the_operator_says_so() {
+    let switch_off = |evidence: &mut Value, host: usize| {
+        let report = evidence["evidence"]["reports"][host - 1].as_object_mut().unwrap();
+        report.retain(|name, _| !["facts", "lastStart"].contains(&name.as_str()));
+        let failure = json!({ "severity": "error", "code": "E0511", "message": "no route" });
+        report.insert("failure".to_owned(), failure);
+    };
+    let mut one = recorded("debian.stopped");
+    switch_off(&mut one, 2);
+    assert!(problems(&one).contains("power the host on; if it is gone for good"));
+
+    let mut two = recorded("debian.all-stopped");
+    (2..=3).for_each(|host| switch_off(&mut two, host));
+    let told = problems(&two);
+    let recovery =
+        "lost them for good, plan a recovery: `etcdplan recover -f FILE --lost h2 --lost h3`";
+    assert!(told.contains(recovery) && !told.contains("--restart"), "{told}");
+}
+
+#[test]
+fn all_obstacles_of_a_member_are_shown_at_once() {
+    let (mut evidence, other) = (recorded("debian.typo"), recorded("debian.owned-by-root"));
+    let readiness = &other["evidence"]["reports"][1]["facts"]["readiness"];
+    evidence["evidence"]["reports"][1]["facts"]["readiness"]["foreignFile"] =
+        readiness["foreignFile"].clone();
+    let told = problems(&evidence);
+    let [setting, owner, start] =
+        ["`8000000000`", "sudo chown", "--restart h2"].map(|words| told.find(words).expect(&told));
+    assert!(setting.max(owner) < start, "{told}");
+}
+
+#[test]
+fn a_replacement_that_would_be_refused_gives_way_to_its_obstacle() {
+    let mut evidence = recorded("debian.deleted-data");
+    evidence["evidence"]["live"]["disturbances"] = json!({ "NOSPACE": "h1" });
+    let told = problems(&evidence);
+    assert!(told.contains("`apply --replace h2` is refused: "), "{told}");
+    assert!(!told.contains("FILE --replace h2`"), "{told}");
+}
+
+#[test]
+fn an_unknown_cause_has_the_last_errors_and_those_of_the_peers() {
+    let mut evidence = recorded("debian.failing-wrapper");
+    let reports = &mut evidence["evidence"]["reports"];
+    reports[1]["lastStart"]["log"]["earlier"] = json!(["the vault is sealed"]);
+    let complaint = |text, about| json!({ "text": text, "about": [about], "times": 1 });
+    reports[0]["lastStart"]["log"]["complaints"] =
+        json!([complaint("about h2", "10.77.0.12"), complaint("about h3", "10.77.0.13")]);
+    let told = problems(&evidence);
+    assert!(told.contains("before that: the vault is sealed"), "{told}");
+    assert!(told.contains("h1 has logged: about h2") && !told.contains("about h3"), "{told}");
 }

@@ -1,6 +1,7 @@
 //! A game day: h2 is broken in one way after another. `doctor` must name the cause, and its remedy must lead back to a
 //! healthy cluster with all its keys. With `BLESS=1`, the evidence is saved for `tests/fast/outages.rs`.
 
+use std::io::Write as _;
 use std::process::Command;
 use std::{env, fs};
 
@@ -147,7 +148,7 @@ const IN_A_CONTAINER: &[Incident] = &[
     ),
 ];
 
-const FUNCTIONS: &str = r#"set -e
+pub(crate) const FUNCTIONS: &str = r#"set -e
 restart() { systemctl restart --no-block etcd; sleep 2; }
 scramble() { dd if=/dev/urandom of="$1" bs=4096 seek="$2" count=2 conv=notrunc; }
 compose() { docker compose -f "$FILE" "$@"; }
@@ -240,14 +241,18 @@ fn play(layout: &Layout, incident: &Incident) -> Vec<String> {
     let helps: Vec<_> = told.stdout.split("help: ").skip(1).collect();
     let commands = helps.iter().flat_map(|help| help.split('`').skip(1).step_by(2));
     on_hosts(incident.by_hand);
+    let adopted = told.stdout.split(" -o ").nth(1).and_then(|rest| rest.split('`').next());
+    let adopted = adopted.unwrap_or_default();
     for command in commands {
         if command.starts_with("sudo ") {
             on_hosts(command);
-        } else if incident.name == "removed" && command.starts_with("etcdplan ") {
-            operator::apply("", 0);
+        } else if command.starts_with("- ") {
+            let mut file = fs::File::options().append(true).open(desk().join(adopted)).unwrap();
+            writeln!(file, "  {command}").unwrap();
         } else if command.starts_with("etcdplan ") {
             let mut shell = Command::new("sh");
-            shell.args(["-c", &format!("PATH={}:$PATH; {command} --yes", folder().display())]);
+            let yes = if command.starts_with("etcdplan apply") { "--yes" } else { "" };
+            shell.args(["-c", &format!("PATH={}:$PATH; {command} {yes}", folder().display())]);
             succeed(shell.current_dir(desk()).env("XDG_STATE_HOME", desk().join("state")));
         }
     }
@@ -285,7 +290,7 @@ fn a_running_member_would_not_come_back(layout: &Layout) {
     assert_eq!(codes_about_hosts(&implied["warnings"]), ["W0520", "W0520"]);
 }
 
-fn doctor(flags: &str) -> Value {
+pub(crate) fn doctor(flags: &str) -> Value {
     let line = format!("doctor -f {TOPOLOGY} --no-keys --window 1s --format json {flags}");
     let output = Command::new(operator::program())
         .args(line.split(' '))

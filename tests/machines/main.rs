@@ -49,6 +49,7 @@ mod supervisors;
 mod tunnels;
 mod unusual_hosts;
 mod upgrades;
+mod wrong_repairs;
 
 use std::env;
 use std::fs::{self, File};
@@ -179,6 +180,7 @@ const STORIES: &[Story] = &[
         by_default: &[],
         by_name: &[DEBIAN, STATIC_PODS],
     },
+    Story { name: "wrong-repairs", run: wrong_repairs::story, by_default: &[], by_name: &[DEBIAN] },
     Story {
         name: "game-day",
         run: game_day::story,

@@ -55,17 +55,17 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
         let member = &start.job.member;
         let mut exit = Finding::error("E0529", format!("{member} has exited after its start"));
-        let help = match &fault.repair {
-            _ if fault.needs_replacement() && !start.job.is_new() => {
-                format!("if its data is lost, replace it: `--replace {member}`")
-            }
-            Some(_) if fault.cause != Cause::Unknown => {
-                "then run the same command again".to_owned()
-            }
-            Some(_) | None => "fix that, and run the same command again".to_owned(),
+        let help = if fault.needs_replacement() && !start.job.is_new() {
+            format!("if its data is lost, replace it: `--replace {member}`")
+        } else if !fault.repairs.is_empty() && fault.cause != Cause::Unknown {
+            "then run the same command again".to_owned()
+        } else {
+            "fix that, and run the same command again".to_owned()
         };
         explain(&mut exit, fault, &start.job);
-        start.exit = Some(exit.help(help));
+        let mut exit = exit.help(help);
+        self.plan.check_advice(&self.progress.seen, std::slice::from_mut(&mut exit));
+        start.exit = Some(exit);
         start.exit.clone()
     }
 
@@ -137,7 +137,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 fn explain(failure: &mut Finding, fault: Fault, start: &Job) {
     if fault.cause != Cause::Unknown {
         failure.details.push(fault.headline(std::slice::from_ref(&start.member)).into());
-        failure.help.splice(0..0, fault.repair);
+        failure.help.splice(0..0, fault.repairs);
     }
     failure.details.extend(fault.evidence);
 }

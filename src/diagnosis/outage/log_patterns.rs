@@ -15,6 +15,7 @@ const PATTERNS: &[(Cause, &[&str])] = &[
         &["at step exec", "exec format error", "executable file not found", "downgrade"],
     ),
     (Cause::Address, &["already in use", "cannot assign requested", "port is already allocated"]),
+    (Cause::Names, &["dial tcp: lookup ", "no such host", "failed to resolve"]),
     (Cause::Rights, &["permission denied", "at step user"]),
     (Cause::Certificates, &["x509: ", "tls: ", ".crt: no such", ".key: no such", ".pem: no such"]),
     (
@@ -61,8 +62,16 @@ pub(super) fn cause_in(log: &EtcdLog) -> Option<(Cause, &Text)> {
     })
 }
 
-pub(super) fn last_error(log: &EtcdLog) -> Option<&Text> {
-    most_telling(log.messages.iter())
+/// The most telling first, and then the newest.
+pub(super) fn last_errors(log: &EtcdLog) -> impl Iterator<Item = &Text> {
+    let first = most_telling(log.messages.iter());
+    let others = log.messages.iter().filter(move |message| Some(*message) != first);
+    first.into_iter().chain(others).chain(&log.earlier)
+}
+
+/// The host name that a message could not look up.
+pub(super) fn unresolved_name(message: &Text) -> Option<&str> {
+    message.as_str().split_once("lookup ")?.1.split([' ', ':']).next()
 }
 
 /// Go ends a panic of etcd with the same message, but without its error.

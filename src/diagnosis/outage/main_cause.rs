@@ -1,15 +1,17 @@
 //! Why one member does not serve. The facts of its host come first. Its log confirms them, or is quoted.
 
-use super::log_patterns::{cause_in, last_error};
-use crate::base::amount::age;
+use super::Fault;
+use super::last_words::last_words;
+use super::log_patterns::{cause_in, unresolved_name};
 use crate::base::finding::Finding;
-use crate::base::text::{Text, shortened};
+use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Mistake};
+use crate::diagnosis::process::{CLIENTS_HELP, FILES_HELP, lacks_files};
 use crate::evidence::hosts::{
-    DataState, HostFacts, Kubelet, LastStart, ManifestState, Reach, RunState, Supervisor,
+    DataState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles, Reach, RunState, Supervisor,
 };
 use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
@@ -17,9 +19,6 @@ use crate::plan::start_obstacles::{
     Cause, Obstacle, Occasion, Peer, Start, has_urls, obstacles, occupies_port, peers_accept,
 };
 use crate::topology::Topology;
-
-/// A quoted message takes at most three lines.
-const QUOTED_BYTES: usize = 170;
 
 /// One member, and all that is known about its host.
 pub(crate) struct MemberOnHost<'a> {
@@ -33,56 +32,39 @@ pub(crate) struct MemberOnHost<'a> {
     pub peers: Vec<(Name, &'a HostFacts)>,
 }
 
-/// Why a member does not serve.
-#[derive(Clone, Debug)]
-pub(crate) struct Fault {
-    pub cause: Cause,
-    /// Whether its process runs.
-    pub runs: bool,
-    /// If not, only its log names the cause, or nothing does.
-    pub is_from_facts: bool,
-    /// The first line says the most.
-    pub evidence: Vec<Text>,
-    /// What the operator must do on the host first.
-    pub repair: Option<Text>,
-}
-
-impl Fault {
-    pub(super) const fn new(cause: Cause, evidence: Vec<Text>) -> Self {
-        Self { cause, runs: false, is_from_facts: true, evidence, repair: None }
-    }
-
-    /// Whether all that is known is that its process runs, and what that has logged.
-    pub(crate) const fn is_vague(&self) -> bool {
-        self.runs && !self.is_from_facts
-    }
-
-    /// Whether no start on the same data can succeed.
-    pub(crate) const fn needs_replacement(&self) -> bool {
-        self.repair.is_none()
-            && matches!(self.cause, Cause::MissingData | Cause::DamagedData | Cause::Removed)
-    }
-
-    fn repaired_by(self, repair: impl Into<Text>) -> Self {
-        Self { repair: Some(repair.into()), ..self }
-    }
-}
-
-impl From<Obstacle> for Fault {
-    fn from(Obstacle { cause, finding }: Obstacle) -> Self {
-        let Finding { message, details, help, .. } = finding;
-        let evidence = [message].into_iter().chain(details).collect();
-        Self { repair: help.into_iter().next(), ..Self::new(cause, evidence) }
-    }
-}
-
 impl MemberOnHost<'_> {
     pub(crate) fn fault(&self) -> Fault {
+        if let Some(fault) = self.of_stray_process() {
+            return fault;
+        }
         let runs = !self.last_start.state.has_ended();
         let by_facts = if runs { self.of_process() } else { self.of_start() };
         let mut fault = by_facts.unwrap_or_else(|| self.with_other_version(self.by_last_start()));
-        fault.evidence.extend(self.last_words(fault.cause));
+        let last_words = last_words(self.facts, self.last_start, fault.cause);
+        fault.evidence.extend(last_words.iter().map(|line| self.at_host(line)));
         Fault { runs, ..fault }
+    }
+
+    pub(super) fn certain_obstacles(&self) -> impl Iterator<Item = Obstacle> + use<> {
+        self.obstacles(Occasion::AsItIs).into_iter().filter(Obstacle::is_certain)
+    }
+
+    /// Somebody has started etcd by hand, without the member's settings or as another user. Its lock on the database
+    /// makes each start by the supervisor fail as if the data were damaged.
+    fn of_stray_process(&self) -> Option<Fault> {
+        let supervisor = self.facts.supervisor.name().filter(|_| self.facts.stored.is_some())?;
+        let pid = self.facts.process.as_ref().filter(|process| !process.is_supervised)?.pid;
+        let path = &self.facts.data.path;
+        let evidence = format!(
+            "process {pid} was started by hand, outside of `{supervisor}`, and uses `{path}`"
+        );
+        let fault = Fault::new(Cause::RunByHand, vec![self.at_host(&evidence)])
+            .repaired_by(format!("stop the process on that host: `sudo kill {pid}`"));
+        let mut facts = HostFacts { process: None, is_taken: false, ..self.facts.clone() };
+        facts.readiness.listeners.retain(|listener| listener.pid != Some(pid));
+        let (job, peers) = (self.job.clone(), self.peers.clone());
+        let left = MemberOnHost { facts: &facts, job, peers, ..*self }.certain_obstacles();
+        Some(left.filter(|it| it.cause != Cause::Unsupported).fold(fault, Fault::and))
     }
 
     /// The obstacles to a start with the settings that the host has now.
@@ -169,12 +151,7 @@ impl MemberOnHost<'_> {
             Cause::Settings => fault.evidence.extend(self.value_of_peers()),
             _ => {}
         }
-        let is_new =
-            |other: &Obstacle| other.cause != fault.cause || fault.cause == Cause::Certificates;
-        let second =
-            found.find(is_new).map(|other| format!("also {}", other.finding.message.as_str()));
-        fault.evidence.extend(second.map(Text::from));
-        Some(fault)
+        Some(found.fold(fault, Fault::and))
     }
 
     /// Moving its manifest away is the usual way to stop a static pod.
@@ -199,6 +176,7 @@ impl MemberOnHost<'_> {
     /// A mistake in the path of the data or the WAL looks like its loss.
     fn with_other_data(&self, mut fault: Fault) -> Fault {
         let data = &self.facts.data;
+        fault.repairs.clear();
         let of_peers = self.peers.iter().find_map(|(_, peer)| peer.data.wal_dir.as_ref());
         if let (DataState::WithoutLog, None, Some(path)) = (data.state, &data.wal_dir, of_peers) {
             return fault.repaired_by(format!(
@@ -212,12 +190,11 @@ impl MemberOnHost<'_> {
                 && Some(owner.cluster) == self.job.cluster
                 && *path != self.facts.data.path
         });
-        fault.repair = found.map(|(path, _)| {
-            format!(
+        fault.repairs.extend(found.map(|(path, _)| {
+            Text::from(format!(
                 "unless `{path}` is an old copy of its data, set `ETCD_DATA_DIR` back to that path"
-            )
-            .into()
-        });
+            ))
+        }));
         fault
     }
 
@@ -249,18 +226,31 @@ impl MemberOnHost<'_> {
             let fault = Fault::new(Cause::Frozen, vec![evidence]);
             return Some(fault.repaired_by(format!("on that host: `sudo {thaw}`")));
         }
-        let mut found = self.obstacles(Occasion::AsItIs);
-        found.retain(Obstacle::is_certain);
+        let mut found: Vec<_> = self.certain_obstacles().collect();
         let mut with = |cause| Some(found.extract_if(.., |it| it.cause == cause).next()?.into());
         if !self.has_settings() && self.facts.running().is_some_and(|values| !has_urls(values)) {
             return with(Cause::Settings);
         }
-        self.of_schemes()
+        let fault = self
+            .of_schemes()
             .or_else(|| with(Cause::Certificates))
+            .or_else(|| with(Cause::Names))
             .or_else(|| with(Cause::Network))
             .or_else(|| self.of_listeners())
+            .or_else(|| self.of_open_files())
             .or_else(|| with(Cause::FullDisk))
-            .or_else(|| with(Cause::UnwritableDisk))
+            .or_else(|| with(Cause::UnwritableDisk))?;
+        // A restart would meet these too.
+        let is_other = |it: &Obstacle| ![Cause::Unsupported, Cause::Network].contains(&it.cause);
+        Some(found.into_iter().filter(is_other).fold(fault, Fault::and))
+    }
+
+    fn of_open_files(&self) -> Option<Fault> {
+        let OpenFiles { open, limit } = self.last_start.open_files?;
+        let evidence =
+            format!("etcd has {open} of {limit} files open, and takes no new connection");
+        let fault = Fault::new(Cause::OpenFiles, vec![self.at_host(&evidence)]);
+        lacks_files(open, limit).then(|| fault.repaired_by(CLIENTS_HELP).repaired_by(FILES_HELP))
     }
 
     /// The port is open, but one side speaks TLS and the other does not.
@@ -327,12 +317,19 @@ impl MemberOnHost<'_> {
             (RunState::OutOfMemory, _) => Cause::Memory,
             // What it has logged before did not end it.
             (RunState::Killed { signal: 9 } | RunState::Vanished, _) => Cause::Killed,
-            (RunState::Running, Some((Cause::Certificates, _))) => Cause::Certificates,
+            (RunState::Running, Some((cause @ (Cause::Certificates | Cause::Names), _))) => cause,
             (RunState::Running, _) => Cause::Unknown,
             (RunState::Stopped, _) if !log.is_fatal => Cause::Stopped,
             (_, Some((cause, _))) => cause,
             _ => Cause::Unknown,
         };
+        if cause == Cause::Names {
+            let name = cause_in(log).and_then(|(_, message)| unresolved_name(message));
+            let such_as = name.map(|name| format!(", such as `{name}`,")).unwrap_or_default();
+            return Fault::new(cause, Vec::new()).repaired_by(format!(
+                "make the names in the peer URLs{such_as} resolve on every host, in DNS or in `/etc/hosts`"
+            ));
+        }
         let repair = match cause {
             Cause::Stopped
             | Cause::Killed
@@ -344,8 +341,8 @@ impl MemberOnHost<'_> {
             Cause::FullDisk => Some("make room for etcd's data, or mount a larger disk"),
             _ => Some("correct that on the host, unless somebody already has"),
         };
-        let is_from_facts = state.has_ended();
-        Fault { is_from_facts, repair: repair.map(Text::from), ..Fault::new(cause, Vec::new()) }
+        let repairs = repair.map(Text::from).into_iter().collect();
+        Fault { is_from_facts: state.has_ended(), repairs, ..Fault::new(cause, Vec::new()) }
     }
 
     /// Two minor versions may run side by side, so only a failed start shows that the cluster or the data is past that.
@@ -360,45 +357,6 @@ impl MemberOnHost<'_> {
         let evidence = format!("etcd {installed} is installed, and its peers run {needed}");
         Fault::new(Cause::Program, vec![self.at_host(&evidence)])
             .repaired_by(format!("install etcd {needed} there"))
-    }
-
-    /// As in "`etcd.service` failed 4 min ago: invalid value".
-    fn last_words(&self, cause: Cause) -> Option<Text> {
-        let LastStart { state, seconds, log, .. } = self.last_start;
-        let named = cause_in(log).filter(|(logged, _)| *logged == cause || log.is_fatal);
-        let message = named.map(|(_, message)| message).or_else(|| {
-            last_error(log).filter(|_| cause == Cause::Unknown || *state == RunState::Failed)
-        });
-        let what = match state {
-            RunState::Running if message.is_some() => "runs, and has logged".to_owned(),
-            RunState::Running if cause == Cause::Unknown => {
-                "runs, and has logged no error".to_owned()
-            }
-            RunState::Running | RunState::Suspended | RunState::Paused => return None,
-            RunState::Stopped if message.is_none() => "was stopped".to_owned(),
-            RunState::Stopped | RunState::Failed => "failed".to_owned(),
-            RunState::OutOfMemory => "was killed for lack of memory".to_owned(),
-            RunState::Killed { signal: 9 } => {
-                "was killed by SIGKILL, by a person or for lack of memory,".to_owned()
-            }
-            RunState::Vanished => {
-                "ended without an error, as after a kill or for lack of memory,".to_owned()
-            }
-            RunState::Killed { signal } => format!("was killed by signal {signal}"),
-        };
-        let supervisor = match &self.facts.supervisor {
-            Supervisor::Kubelet(Kubelet { state: ManifestState::Active, .. }) => {
-                "the static pod".to_owned()
-            }
-            Supervisor::Kubelet(_) => return None,
-            other => format!("`{}`", other.name().unwrap_or("etcd")),
-        };
-        let when =
-            seconds.filter(|_| state.has_ended()).map(|seconds| format!(" {} ago", age(seconds)));
-        let quoted =
-            message.map(|message| format!(": {}", shortened(message.as_str(), QUOTED_BYTES)));
-        let what = format!("{supervisor} {what}{}", when.unwrap_or_default());
-        Some(self.at_host(&format!("{}{}", what.trim_end_matches(','), quoted.unwrap_or_default())))
     }
 
     pub(super) fn at_host(&self, words: &str) -> Text {

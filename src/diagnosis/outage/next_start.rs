@@ -1,6 +1,6 @@
 //! What is wrong on the host of a member that still serves: it would not come back, or its disk is nearly full.
 
-use super::remedy::because;
+use super::fault::because;
 use super::{MemberOnHost, Outage, Place};
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity};

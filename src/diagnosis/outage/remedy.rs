@@ -1,15 +1,19 @@
-//! Says each fault once, with one remedy: the least destructive one that the evidence allows.
+//! Says each fault once, with the least destructive remedy that the engine accepts.
 
 use serde::Serialize;
 
+use super::prospect::{Prospect, renames_by_hand};
 use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
+use crate::base::help::{ALTERNATIVE, THEN};
 use crate::base::text::Text;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::listed;
 use crate::evidence::hosts::{DataState, HostFacts, Starter, Supervisor};
 use crate::plan::start_obstacles::Cause;
+
+const APPLY: &str = "`etcdplan apply -f FILE`";
 
 /// Members that are down for the same cause.
 #[derive(Debug, Serialize)]
@@ -21,198 +25,380 @@ pub(crate) struct Incident {
     pub finding: Finding,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+/// In the order in which they can be followed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Remedy {
-    Start,
+    /// The operator must say which data to keep.
+    Choose,
     Repair,
-    Replace,
+    Start,
     Recover,
+    Replace,
+    Join,
     StayDown,
 }
 
-type Faults<'a> = [(&'a Place<'a>, Fault)];
+/// How the cluster gets its quorum.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WayBack {
+    HasQuorum,
+    /// Enough members run, and only need their repairs.
+    Repairs,
+    Starts,
+    Recovery,
+}
 
-impl Outage<'_> {
-    pub(super) fn incidents(&self, faults: &Faults<'_>) -> Vec<Incident> {
-        let mut groups = Vec::<Vec<_>>::new();
-        for (place, fault) in faults {
-            let is_alike = |(other, first): &(&Place<'_>, Fault)| {
-                (first.cause, first.runs) == (fault.cause, fault.runs)
-                    && self.remedy(other, first, faults) == self.remedy(place, fault, faults)
-            };
-            match groups.iter_mut().find(|group| group.iter().any(is_alike)) {
-                Some(group) => group.push((*place, fault.clone())),
-                None => groups.push(vec![(*place, fault.clone())]),
-            }
+pub(super) type Faults<'a> = [(&'a Place<'a>, Fault)];
+
+/// The faults of an outage, and what the engine makes of them.
+pub(super) struct Remedies<'a> {
+    outage: &'a Outage<'a>,
+    all: &'a Faults<'a>,
+    prospect: Prospect,
+    way_back: WayBack,
+}
+
+impl<'a> Remedies<'a> {
+    pub(super) fn new(outage: &'a Outage<'a>, all: &'a Faults<'a>) -> Self {
+        let prospect = Prospect::new(outage, all);
+        let mut remedies = Self { outage, all, prospect, way_back: WayBack::HasQuorum };
+        if !outage.has_quorum() {
+            remedies.way_back = remedies.find_way_back();
         }
-        let mut all: Vec<_> =
-            groups.iter().filter_map(|group| self.incident(group, faults)).collect();
-        // A member can be replaced only once the others have brought the quorum back.
-        all.sort_by_key(|incident| !matches!(incident.remedy, Remedy::Start | Remedy::Repair));
+        remedies
+    }
+
+    pub(super) fn incidents(&self) -> Vec<Incident> {
+        let incident = |group: Vec<_>| {
+            let mut incident = self.described(&group)?;
+            if self.outage.is_contested && incident.cause == Cause::OtherCluster {
+                incident.finding = incident.finding
+                    .detail("most hosts have that id, so the cluster that answers may be the one that was restored by hand")
+                    .help("set `cluster.id` in the topology file to the id of the correct cluster");
+            } else {
+                incident.finding.help = by_hand(&group);
+                self.add_commands(&mut incident.finding, &group);
+                self.add_way_back_from_join(&mut incident.finding, &group);
+            }
+            Some(incident)
+        };
+        let mut all: Vec<_> = self.groups().into_iter().filter_map(incident).collect();
+        // The quorum needs the work by hand on a host with foreign data, which may still run.
+        let comes_first = |it: &Incident| {
+            self.way_back != WayBack::HasQuorum
+                && it.remedy > Remedy::Recover
+                && it.finding.help.len() > 1
+        };
+        if all.iter().any(comes_first) {
+            self.move_stops_forward(&mut all);
+        }
         all
     }
 
-    fn incident(&self, group: &Faults<'_>, all: &Faults<'_>) -> Option<Incident> {
+    /// The remedies of all faults as one sequence: first the work by hand, and then the commands.
+    pub(super) fn as_one(&self, mut finding: Finding) -> Finding {
+        finding.help = by_hand(self.all);
+        for group in self.groups() {
+            self.add_commands(&mut finding, &group);
+        }
+        finding
+    }
+
+    /// Members with the same cause and remedy, in the order of the remedies.
+    fn groups(&self) -> Vec<Vec<(&'a Place<'a>, Fault)>> {
+        let mut groups = Vec::<Vec<_>>::new();
+        let kind = |(place, fault): &(&Place<'_>, Fault)| {
+            (self.remedy(place, fault), fault.cause, fault.runs, place.member.is_some())
+        };
+        for one in self.all {
+            match groups.iter_mut().find(|group| group.iter().any(|it| kind(it) == kind(one))) {
+                Some(group) => group.push(one.clone()),
+                None => groups.push(vec![one.clone()]),
+            }
+        }
+        groups.sort_by_key(|group| group.first().map(|first| kind(first).0));
+        groups
+    }
+
+    /// A start without a quorum is refused while foreign data runs, so the first incident gets those stops.
+    fn move_stops_forward(&self, incidents: &mut [Incident]) {
+        let foreign: Vec<_> =
+            self.all.iter().filter(|(_, it)| it.has_foreign_data()).cloned().collect();
+        let (stops, Some((first, others))) = (by_hand(&foreign), incidents.split_first_mut())
+        else {
+            return;
+        };
+        first.finding.help.retain(|help| !stops.contains(help));
+        first.finding.help.splice(0..0, stops.iter().cloned());
+        for other in others {
+            other.finding.help.retain(|help| !stops.contains(help));
+        }
+    }
+
+    fn described(&self, group: &Faults<'_>) -> Option<Incident> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
         let mut finding = Finding::error("W0305", first.headline(&members));
-        // Of several members, only the first shows more than one line.
-        let mut lines = if members.len() == 1 { usize::MAX } else { 2 };
         for (_, fault) in group {
-            finding.details.extend(fault.evidence.iter().take(lines).cloned());
-            lines = 1;
+            let new = fault.evidence.iter().filter(|line| !finding.details.contains(line));
+            // Members with the same repairs have nearly the same evidence.
+            let is_alike = !finding.details.is_empty() && fault.repairs == first.repairs;
+            let lines: Vec<_> = new.take(if is_alike { 1 } else { usize::MAX }).cloned().collect();
+            finding.details.extend(lines);
         }
-        let remedy = self.remedy(place, first, all);
         if !first.runs && group.iter().all(|(place, fault)| has_data(place, fault)) {
             let whose = if members.len() == 1 { "its data is" } else { "their data is" };
             finding = finding.detail(format!(
                 "{whose} there, with the right ids and headers; no more of it was read"
             ));
         }
-        if self.is_contested && first.cause == Cause::OtherCluster {
-            finding = finding
-                .detail("most hosts have that id, so the cluster that answers may be the one that was restored by hand")
-                .help("set `cluster.id` in the topology file to the id of the correct cluster");
-            return Some(Incident { members, cause: first.cause, remedy, finding });
-        }
-        for (place, fault) in group {
-            let help = if remedy == Remedy::StayDown {
-                keep_down(place, fault)
-            } else {
-                fault.repair.clone()
-            };
-            finding.help.extend(help.filter(|help| !finding.help.contains(help)));
-        }
-        let step = self.last_step(group, remedy, all);
-        let order = if finding.help.is_empty() { "" } else { "then " };
-        finding.help.extend(step.map(|step| format!("{order}{step}").into()));
-        Some(Incident { members, cause: first.cause, remedy, finding })
+        let with_writes = group.iter().filter(|(place, _)| self.outage.may_have_own_writes(place));
+        let finding = finding.details(with_writes.map(|(place, _)| {
+            place.at_host("that data may have acknowledged writes that this cluster lacks")
+        }));
+        Some(Incident { members, cause: first.cause, remedy: self.remedy(place, first), finding })
     }
 
-    fn remedy(&self, place: &Place<'_>, fault: &Fault, all: &Faults<'_>) -> Remedy {
+    fn remedy(&self, place: &Place<'_>, fault: &Fault) -> Remedy {
         match fault.cause {
             Cause::Removed | Cause::OtherCluster => Remedy::StayDown,
-            _ if can_come_back(place, fault) && fault.repair.is_some() => Remedy::Repair,
-            _ if can_come_back(place, fault) && self.can_regain_quorum(all) => Remedy::Start,
-            _ if self.can_regain_quorum(all) => Remedy::Replace,
-            _ => Remedy::Recover,
+            _ if can_come_back(place, fault) && !fault.repairs.is_empty() => Remedy::Repair,
+            _ if self.way_back == WayBack::Recovery => Remedy::Recover,
+            _ if can_come_back(place, fault) => Remedy::Start,
+            _ if place.member.is_none() || place.is_unstarted() => Remedy::Join,
+            _ => Remedy::Replace,
         }
     }
 
-    /// Whether a majority of the voters runs, or has its data.
-    fn can_regain_quorum(&self, all: &Faults<'_>) -> bool {
-        let is_voter =
-            |place: &Place<'_>| place.member.as_ref().is_some_and(|it| it.role == Role::Voter);
-        let voters = self.places.iter().filter(|place| is_voter(place)).count();
-        let lost =
-            all.iter().filter(|(place, fault)| is_voter(place) && !can_come_back(place, fault));
-        self.has_quorum() || Standing { voters, healthy: voters - lost.count() }.has_quorum()
+    /// The engine says whether starts are enough: it refuses those that would elect no leader, or the wrong one.
+    fn find_way_back(&self) -> WayBack {
+        let startable: Vec<_> = self.startable().collect();
+        let is_of_recovery =
+            |it: &Finding| it.code.starts_with("E047") || it.code.starts_with("E048");
+        let obstacles =
+            || self.prospect.obstacles(&format!("start: {}", apply("--restart", &startable)));
+        if !startable.is_empty() && !obstacles().iter().any(is_of_recovery) {
+            return WayBack::Starts;
+        }
+        let runs = |place: &&Place<'_>| {
+            let fault = self.all.iter().find(|(other, _)| other.site == place.site);
+            place.member.as_ref().is_some_and(|member| member.role == Role::Voter)
+                && fault.is_none_or(|(_, fault)| fault.runs)
+        };
+        let healthy = self.outage.places.iter().filter(runs).count();
+        let standing = Standing { healthy, ..self.prospect.live.standing() };
+        if standing.has_quorum() { WayBack::Repairs } else { WayBack::Recovery }
     }
 
-    /// The command of etcdplan that ends the incident, after the repair if there is one.
-    fn last_step(&self, group: &Faults<'_>, remedy: Remedy, all: &Faults<'_>) -> Option<String> {
-        let (place, first) = group.first()?;
-        let them = if group.len() == 1 { "it" } else { "them" };
-        let apply = |flag: &str, faults: &mut dyn Iterator<Item = &(&Place<'_>, Fault)>| {
-            let flags = faults.flat_map(|(place, _)| [flag, &place.name]);
-            format!("`etcdplan apply -f FILE {}`", shell_words::join(flags))
+    fn startable(&self) -> impl Iterator<Item = &'a (&'a Place<'a>, Fault)> {
+        self.all.iter().filter(|(place, fault)| !fault.runs && can_come_back(place, fault))
+    }
+
+    /// Adds the commands of etcdplan that end an incident.
+    fn add_commands(&self, finding: &mut Finding, group: &Faults<'_>) {
+        let Some((place, first)) = group.first() else { return };
+        let members = &group.iter().collect::<Vec<_>>();
+        let them = self.them(members);
+        let once =
+            if self.way_back == WayBack::HasQuorum { "" } else { " once the quorum is back" };
+        let mut later = self.with_quorum();
+        match self.way_back {
+            _ if first.runs => self.add_restart(finding, group),
+            WayBack::Recovery => self.add_recovery(finding, first),
+            WayBack::Starts if can_come_back(place, first) => self.add_starts(finding, first),
+            _ if can_come_back(place, first) => {
+                then(
+                    finding,
+                    &later,
+                    &format!("start {them}{once}: {}", apply("--restart", members)),
+                );
+            }
+            _ if first.cause == Cause::OtherAddress => {
+                let help =
+                    format!("add `data: inPlace` to the entry of {} in `members`", place.name);
+                then(finding, &later, &help);
+                later.keep_in_place(place);
+                then(finding, &later, &format!("correct the member list{once}: {APPLY}"));
+            }
+            _ if place.seen.is_none() && place.is_unstarted() => {
+                self.add_removal(finding, group, "if that address is wrong, or its host is gone, ");
+            }
+            _ if place.seen.is_none() => {
+                let help = format!(
+                    "power the host on; if it is gone for good, put a new host into its entry in `members`, and apply the file{once} with {APPLY}"
+                );
+                then(finding, &later, &help);
+            }
+            _ => {
+                self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
+                let help = if place.member.is_none() {
+                    format!("let {them} join anew{once}: {APPLY}")
+                } else if place.is_unstarted() {
+                    format!("let {them} join{once}: {APPLY}")
+                } else {
+                    format!("replace {them}{once}: {}", apply("--replace", members))
+                };
+                then(finding, &later, &help);
+            }
+        }
+    }
+
+    /// The repair may be all that a running member needs, so a restart that is refused is no obstacle.
+    fn add_restart(&self, finding: &mut Finding, group: &Faults<'_>) {
+        let restart = apply("--restart", &group.iter().collect::<Vec<_>>());
+        let help = match self.way_back {
+            _ if group.iter().all(|(_, it)| {
+                matches!(it.cause, Cause::Frozen | Cause::Network | Cause::Names)
+            }) =>
+            {
+                return;
+            }
+            WayBack::HasQuorum => format!("restart {}, if need be: {restart}", them(group)),
+            _ => "run this command again; if nothing has changed, restart etcd on each host"
+                .to_owned(),
         };
-        let is_lost = |(_, fault): &&(&Place<'_>, Fault)| {
-            fault.cause == Cause::MissingData && fault.repair.is_none()
+        if self.prospect.obstacles(&help).is_empty() {
+            then(finding, &self.prospect, &help);
+        }
+    }
+
+    /// Too few members would wait for a quorum for ever, so one command starts all that can be started.
+    fn add_starts(&self, finding: &mut Finding, first: &Fault) {
+        let help = |members: &[_]| {
+            format!("start {}: {}", self.them(members), apply("--restart", members))
         };
-        let lost = all.iter().filter(is_lost).flat_map(|(place, _)| ["--lost", &place.name]);
-        let recover = format!(
-            "`{}`",
-            format!("etcdplan recover -f FILE {}", shell_words::join(lost)).trim_end()
+        let (ready, unrepaired): (Vec<_>, Vec<_>) =
+            self.startable().partition(|(_, it)| it.repairs.is_empty());
+        let is_started =
+            |finding: &Finding| finding.help.iter().any(|it| it.as_str().contains("--restart"));
+        if is_started(finding) {
+            return;
+        }
+        if first.repairs.is_empty() && self.prospect.obstacles(&help(&ready)).is_empty() {
+            return then(finding, &self.prospect, &help(&ready));
+        }
+        let waits_for = unrepaired
+            .iter()
+            .filter(|(_, it)| it.repairs.iter().any(|it| !finding.help.contains(it)));
+        let names: Vec<_> = waits_for.map(|(place, _)| &place.name).collect();
+        let after = (!names.is_empty()).then(|| format!("after the repair of {}, ", listed(names)));
+        let all = help(&self.startable().collect::<Vec<_>>());
+        then(finding, &self.prospect, &(after.unwrap_or_default() + &all));
+    }
+
+    fn add_recovery(&self, finding: &mut Finding, first: &Fault) {
+        if finding.help.iter().any(|help| help.as_str().contains("etcdplan recover")) {
+            return;
+        }
+        let plain = "plan the way back: `etcdplan recover -f FILE`";
+        if self.prospect.obstacles(plain).is_empty() && first.cause != Cause::UnseenHost {
+            return then(finding, &self.prospect, plain);
+        }
+        let lost = self.prospect.without_data();
+        let flags = shell_words::join(lost.iter().flat_map(|name| ["--lost", name]));
+        let command = format!("etcdplan recover -f FILE {flags}");
+        let unseen = self.all.iter().filter(|(_, fault)| fault.cause == Cause::UnseenHost);
+        let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
+        let help = if unseen.is_empty() {
+            "plan a recovery, because too few members have their data for a quorum".to_owned()
+        } else {
+            let (names, them) = (listed(&unseen), them(&unseen));
+            finding.help.push(format!("power the host of {names} on, if you can").into());
+            let help = format!(
+                "only if you have lost {them} for good, plan a recovery: `{}`",
+                command.trim_end()
+            );
+            return self.prospect.offer(finding, &help);
+        };
+        then(finding, &self.prospect, &format!("{help}: `{}`", command.trim_end()));
+    }
+
+    /// A member that was added by mistake can leave without a trace.
+    fn add_way_back_from_join(&self, finding: &mut Finding, group: &Faults<'_>) {
+        let is_new = |(place, fault): &(&Place<'_>, Fault)| {
+            place.seen.is_some() && matches!(fault.cause, Cause::NotJoined | Cause::OwnCluster)
+        };
+        if self.way_back == WayBack::HasQuorum && group.iter().all(is_new) {
+            self.add_removal(finding, group, &format!("{ALTERNATIVE}to call the join off: "));
+        }
+    }
+
+    /// `lead` begins the first of its helps. A host that was meant instead joins in the same plan.
+    fn add_removal(&self, finding: &mut Finding, group: &Faults<'_>, lead: &str) {
+        let (mut later, mut steps) =
+            (self.with_quorum(), Finding { help: Vec::new(), ..finding.clone() });
+        let names: Vec<_> =
+            group.iter().filter_map(|(place, _)| later.remove_entry(place)).collect();
+        if !names.is_empty() {
+            then(&mut steps, &later, &format!("take {} out of `members`", listed(names)));
+        }
+        self.add_entries(
+            &mut steps,
+            &mut later,
+            self.outage.waiting_to_be_added().map(|(place, _)| place),
         );
-        let once = if self.has_quorum() { "" } else { " once the quorum is back" };
-        Some(match remedy {
-            _ if place.member.as_ref().is_some_and(|member| member.name.is_none()) => {
-                format!("let {them} join: `etcdplan apply -f FILE`")
-            }
-            Remedy::Start | Remedy::Repair if first.runs => {
-                let restart = apply("--restart", &mut group.iter());
-                match first.cause {
-                    Cause::Frozen | Cause::Network => return None,
-                    _ if self.has_quorum() => format!("restart {them}, if need be: {restart}"),
-                    _ => "run this command again; if nothing has changed, restart etcd on each host".to_owned(),
-                }
-            }
-            Remedy::Start | Remedy::Repair if self.has_quorum() => {
-                format!("start {them}: {}", apply("--restart", &mut group.iter()))
-            }
-            // Without a quorum, only `recover` starts an etcd that was disabled, perhaps on purpose.
-            Remedy::Start | Remedy::Repair if !self.can_regain_quorum(all) || group.iter().any(is_disabled) => {
-                format!("plan the way back: {recover}")
-            }
-            // Too few members would wait for a quorum for ever.
-            Remedy::Start | Remedy::Repair => {
-                let mut startable = all.iter().filter(|(place, fault)| {
-                    !fault.runs && can_come_back(place, fault) && (fault.repair.is_none() || remedy == Remedy::Repair)
-                });
-                format!("start {them}: {}", apply("--restart", &mut startable))
-            }
-            Remedy::Replace if first.cause == Cause::UnseenHost => format!(
-                "power the host on; if it is gone for good, put a new host into its entry of the file{once}: `etcdplan apply -f FILE`"
-            ),
-            Remedy::Recover if first.cause == Cause::UnseenHost => {
-                let lost = shell_words::join(group.iter().flat_map(|(place, _)| ["--lost", &place.name]));
-                format!("power the hosts on; only if they are gone for good: `etcdplan recover -f FILE {lost}`")
-            }
-            Remedy::Recover => format!("too few members have their data for a quorum: {recover}"),
-            Remedy::StayDown if !self.has_quorum() => return None,
-            Remedy::StayDown if place.member.is_none() => {
-                "to join again as a new member, with its entry in the file: `etcdplan apply -f FILE`".to_owned()
-            }
-            Remedy::Replace | Remedy::StayDown => {
-                format!("replace {them}{once}: {}", apply("--replace", &mut group.iter()))
-            }
-        })
+        then(&mut steps, &later, &format!("remove {} from the cluster: {APPLY}", them(group)));
+        if let Some(first) = steps.help.first_mut() {
+            *first = format!("{lead}{}", first.as_str()).into();
+        }
+        finding.details = steps.details;
+        finding.help.extend(steps.help);
     }
-}
 
-impl Fault {
-    /// As in "etcd2 cannot start, because a setting is invalid".
-    pub(crate) fn headline(&self, members: &[Name]) -> String {
-        let (names, is_one) = (listed(members), members.len() == 1);
-        let [is, was, has, s] =
-            if is_one { ["is", "was", "has", "s"] } else { ["are", "were", "have", ""] };
-        let what = match self.cause {
-            Cause::Stopped => format!("{is} stopped"),
-            Cause::Killed => format!("{was} killed"),
-            Cause::Frozen => format!("{is} frozen"),
-            Cause::Memory => format!("{has} run out of memory"),
-            Cause::Removed => format!("{was} removed from the cluster, and must stay down"),
-            Cause::OtherCluster => format!("belong{s} to another cluster, and must stay down"),
-            Cause::UnseenHost => format!(
-                "{is} down, and ssh does not get to the host{}",
-                if is_one { "" } else { "s" }
-            ),
-            Cause::Network if self.runs => format!("run{s}, but {is} cut off by the network"),
-            cause if self.runs => format!("run{s}, but cannot serve, {}", because(cause)),
-            cause => format!("cannot start, {}", because(cause)),
+    fn add_entries<'p>(
+        &self,
+        finding: &mut Finding,
+        later: &mut Prospect,
+        places: impl Iterator<Item = &'p Place<'p>>,
+    ) {
+        let mut edits: Vec<_> =
+            places.filter_map(|place| later.add_entry(self.outage, place)).collect();
+        if later.needs_even_voters(self.outage) {
+            edits.push(
+                "allow an even number of voters in the file: `policy.allowEvenVoters: true`"
+                    .to_owned(),
+            );
+        }
+        for edit in edits {
+            then(finding, later, &edit);
+        }
+    }
+
+    /// A remedy names the members that a step is for, unless it is for all that are down.
+    fn them(&self, members: &[&(&Place<'_>, Fault)]) -> String {
+        if members.len() == self.all.len() {
+            return them(members).to_owned();
+        }
+        listed(members.iter().map(|(place, _)| &place.name))
+    }
+
+    fn with_quorum(&self) -> Prospect {
+        if self.way_back == WayBack::HasQuorum {
+            return self.prospect.clone();
+        }
+        let is_back = |(place, fault): &&(&Place<'_>, Fault)| {
+            fault.runs || (self.way_back == WayBack::Starts && can_come_back(place, fault))
         };
-        format!("{names} {what}")
+        let lost = self.all.iter().filter(|one| !is_back(one));
+        let lost: Vec<_> = lost.filter_map(|(place, _)| Some(place.member.as_ref()?.id)).collect();
+        self.prospect.clone().with_quorum(&lost)
     }
 }
 
-pub(super) const fn because(cause: Cause) -> &'static str {
-    match cause {
-        Cause::Supervisor => "because of its supervisor",
-        Cause::Settings => "because a setting is invalid",
-        Cause::Program => "because of the installed etcd",
-        Cause::Rights => "because permission is denied",
-        Cause::FullDisk => "because a disk is full",
-        Cause::UnwritableDisk => "because a disk is read-only or broken",
-        Cause::Mount => "because the right disk is not mounted",
-        Cause::MissingData => "because the data is missing",
-        Cause::DamagedData => "because the data is damaged",
-        Cause::Certificates => "because of a certificate",
-        Cause::Address => "because of a port or an address",
-        Cause::Network => "because of a firewall or the network",
-        _ => "for an unknown cause",
-    }
+/// Adds the next step of a remedy, through the engine.
+fn then(finding: &mut Finding, prospect: &Prospect, help: &str) {
+    let order = if finding.help.is_empty() { "" } else { THEN };
+    prospect.offer(finding, &format!("{order}{help}"));
+}
+
+fn apply(flag: &str, faults: &[&(&Place<'_>, Fault)]) -> String {
+    let flags = faults.iter().flat_map(|(place, _)| [flag, &place.name]);
+    format!("`etcdplan apply -f FILE {}`", shell_words::join(flags))
+}
+
+const fn them<T>(members: &[T]) -> &'static str {
+    if members.len() == 1 { "it" } else { "them" }
 }
 
 /// Whether the member has its own data, as far as its host and its log show.
@@ -221,45 +407,66 @@ fn has_data(place: &Place<'_>, fault: &Fault) -> bool {
         let owner = facts.data.owner.map(|owner| owner.member);
         facts.data.state == DataState::Whole && owner == place.member.as_ref().map(|it| it.id)
     };
-    let is_spoilt = [Cause::MissingData, Cause::DamagedData, Cause::Removed, Cause::OtherCluster];
-    !is_spoilt.contains(&fault.cause) && place.seen.is_some_and(is_own)
+    let is_spoilt = matches!(fault.cause, Cause::MissingData | Cause::DamagedData);
+    !is_spoilt && !fault.has_foreign_data() && place.seen.is_some_and(is_own)
 }
 
 /// A repair may bring missing data back. Data that was not found is not known to be lost.
 fn can_come_back(place: &Place<'_>, fault: &Fault) -> bool {
     match fault.cause {
-        Cause::Removed | Cause::OtherCluster | Cause::UnseenHost => false,
-        Cause::MissingData | Cause::DamagedData | Cause::Mount => fault.repair.is_some(),
+        _ if fault.has_foreign_data() || place.member.is_none() || place.is_unstarted() => false,
+        Cause::UnseenHost => false,
+        Cause::MissingData | Cause::DamagedData | Cause::Mount => !fault.repairs.is_empty(),
         _ => {
             has_data(place, fault)
                 || fault.runs
-                || fault.repair.is_some()
+                || !fault.repairs.is_empty()
                 || place.seen.is_some_and(|(it, _)| it.data.is_guess)
         }
     }
 }
 
-fn is_disabled((place, _): &(&Place<'_>, Fault)) -> bool {
-    place.seen.is_some_and(|(facts, _)| !facts.boot.disabled_units.is_empty())
+/// The work on the hosts. Each command names its host.
+pub(super) fn by_hand(faults: &Faults<'_>) -> Vec<Text> {
+    let mut helps = Vec::new();
+    for (place, fault) in faults {
+        let own = keep_down(place, fault).into_iter().chain(fault.repairs.iter().cloned());
+        for help in own.chain(place.end_of_force()) {
+            let help =
+                help.as_str().replace("on that host: ", &format!("on `{}`: ", place.site.host));
+            helps.extend(Some(Text::from(help)).filter(|help| !helps.contains(help)));
+        }
+    }
+    helps
 }
 
-/// A replacement renames the data of a removed member, but never touches that of another cluster.
-fn keep_down(place: &Place<'_>, fault: &Fault) -> Option<Text> {
-    let (facts, last) = place.seen?;
-    let stop = match &facts.supervisor {
-        Supervisor::Unit(unit) => Starter::Unit(unit.name.clone()).how_to_disable(),
-        Supervisor::Kubelet(pod) => Starter::Manifest(pod.manifest.clone()).how_to_disable(),
-        Supervisor::Engine(own) => {
-            Starter::Container(own.container.engine, own.container.names.first()?.clone())
-                .how_to_disable()
-        }
-        Supervisor::Unknown if last.state.has_ended() => "keep its etcd stopped".to_owned(),
-        Supervisor::Unknown => "stop its etcd".to_owned(),
+fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
+    let Some((facts, last)) = place.seen.filter(|_| fault.has_foreign_data()) else {
+        return Vec::new();
     };
-    if fault.cause == Cause::Removed {
-        return Some(stop.into());
-    }
-    let data = format!("{}/member", facts.data.path);
-    let rename = shell_words::join(["sudo", "mv", &data, &format!("{data}-of-another-cluster")]);
-    Some(format!("{stop}, and rename the data: `{rename}`").into())
+    let (host, container) = (&place.site.host, facts.supervisor.container());
+    let starter = match &facts.supervisor {
+        Supervisor::Unit(unit) => Some(Starter::Unit(unit.name.clone())),
+        Supervisor::Kubelet(pod) => Some(Starter::Manifest(pod.manifest.clone())),
+        Supervisor::Engine(_) | Supervisor::Unknown => container
+            .and_then(|own| Some(Starter::Container(own.engine, own.names.first()?.clone()))),
+    };
+    let stop = match starter {
+        Some(starter @ Starter::Manifest(_)) => {
+            format!("on that host: {}", starter.how_to_disable())
+        }
+        Some(starter) => starter.how_to_disable(),
+        None if last.state.has_ended() => format!("keep etcd stopped on `{host}`"),
+        None => format!("stop etcd on `{host}`"),
+    };
+    let suffix = if fault.cause == Cause::CopiedData { "copied" } else { "of-another-cluster" };
+    let folders =
+        [format!("{}/member", facts.data.path)].into_iter().chain(facts.data.wal_dir.clone());
+    let renames = folders.map(|folder| {
+        let folder = folder.trim_end_matches('/');
+        shell_words::join(["sudo", "mv", "-T", folder, &format!("{folder}-{suffix}")])
+    });
+    let rename =
+        format!("rename the data on that host: `{}`", renames.collect::<Vec<_>>().join(" && "));
+    [stop].into_iter().chain(renames_by_hand(fault).then_some(rename)).map(Text::from).collect()
 }

@@ -11,6 +11,7 @@ use crate::base::json::is_default;
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
+use crate::cluster::survey::ListedMember;
 use crate::config::{NotUnderstood, Stored, Values};
 use crate::evidence::hosts::{
     BootFacts, Listener, Readiness, Recreation, Starter, Supervisor, Unsupported,
@@ -130,6 +131,22 @@ pub(crate) struct DataDirectory {
     /// The folders in this directory that hold renamed data, such as `member.ID`.
     #[serde(skip_serializing_if = "is_default")]
     pub aside: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub history: Option<History>,
+}
+
+/// What a few pages of a member's database show. They are read only if some data does not serve.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct History {
+    /// Absent if the database changed while it was read. A database without writes has revision 1.
+    pub revision: Option<u64>,
+    pub members: Vec<ListedMember>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub removed: BTreeSet<MemberId>,
+    /// Whether the database on another host has the last write of this one. After a compaction, that is unknown.
+    #[serde(skip_serializing_if = "is_default")]
+    pub last_write_on: BTreeMap<String, bool>,
 }
 
 /// What a data directory holds.

@@ -1,10 +1,7 @@
 //! What a host shows of a member's last start. It explains an outage, and is never part of a plan.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::member::MemberId;
 use crate::evidence::etcd_log::EtcdLog;
 use crate::evidence::hosts::{Owner, Site};
 
@@ -27,14 +24,21 @@ pub(crate) struct LastStart {
     pub seconds: Option<u64>,
     /// Whether the supervisor will start etcd again by itself.
     pub is_retried: bool,
-    /// Empty for a member that serves.
+    /// Of a member that serves, only what it says of others, and only if one of them does not serve.
     pub log: EtcdLog,
     /// Whether etcd could not open the database, as far as its header and its size show.
     pub is_database_damaged: bool,
-    /// The members that its database knows to be removed.
-    pub removed: BTreeSet<MemberId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open_files: Option<OpenFiles>,
     /// The data in the usual places, if the member's own directory has none.
     pub other_data: Vec<(String, Owner)>,
+}
+
+/// How many files and connections a process has open, and may have.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct OpenFiles {
+    pub open: u64,
+    pub limit: u64,
 }
 
 /// What has become of the process.

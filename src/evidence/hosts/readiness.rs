@@ -141,6 +141,14 @@ pub(crate) enum Reach {
     Failed(String),
 }
 
+impl Reach {
+    /// Whether the host name has no address. These are the words of glibc and musl.
+    pub(crate) fn is_unresolved(&self) -> bool {
+        let endings = ["not known", "name resolution", "with hostname", "does not resolve"];
+        matches!(self, Self::Failed(words) if endings.iter().any(|end| words.ends_with(end)))
+    }
+}
+
 /// The version in an image's tag: `3.5.21-0`, or `v3.5.21`.
 pub(crate) fn image_version(image: &str) -> Option<Version> {
     let (_, tag) = image.split('@').next()?.rsplit_once(':')?;

@@ -7,7 +7,7 @@ use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::{ClusterId, MemberId, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::{Key, Values};
-use crate::evidence::hosts::Owner;
+use crate::evidence::hosts::{Hosts, Owner};
 
 /// What one host knows about the members.
 #[derive(Clone, Debug, Default)]
@@ -57,6 +57,26 @@ impl StoredMembers {
             members.push(LiveMember { id, name, peer_urls, ..LiveMember::default() });
         }
         members
+    }
+}
+
+impl Hosts {
+    /// The members that a sign of a split leads to, besides the `known` ones: those that a database lists apart from
+    /// them, and those that a member with `force-new-cluster` has begun with.
+    pub(crate) fn members_beyond(&self, known: &[LiveMember]) -> Vec<LiveMember> {
+        let stored = self.0.iter().filter_map(|site| {
+            let (facts, history) = (site.facts().ok()?, site.history()?);
+            let is_apart = self.0.iter().any(|other| other.is_apart_from(site, known));
+            let settings = facts.settings().filter(|_| facts.is_forced()).unwrap_or_default();
+            let listed = history.members.iter().filter(|_| is_apart || known.is_empty());
+            let in_database = listed.map(LiveMember::from).collect();
+            Some(StoredMembers { settings, in_database, ..StoredMembers::default() })
+        });
+        let mut all = StoredCluster(stored.collect()).candidates();
+        all.retain(|it| {
+            known.iter().all(|own| own.id != it.id && !own.peer_urls.shares_host(&it.peer_urls))
+        });
+        all
     }
 }
 

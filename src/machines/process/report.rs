@@ -8,22 +8,26 @@ use super::{ProcessDriver, free_bytes};
 use crate::cluster::observation::Observation;
 use crate::evidence::etcd_log::EtcdLog;
 use crate::evidence::hosts::{
-    DataDirectory, DataState, HostFacts, HostReport, LastStart, RunState, RunningEtcd, Site,
+    DataDirectory, DataState, HostFacts, HostReport, LastStart, OpenFiles, RunState, RunningEtcd,
+    Site,
 };
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
-use crate::storage::{self, DatabaseExcerpt, with_log};
+use crate::storage::{self, DatabaseExcerpt, LocalDatabases, add_histories, with_log};
 
 /// How much of the end of a log is read. Go may print the stacks of all its threads after the line that matters.
 const LOG_BYTES: u64 = 512 << 10;
 
 impl ProcessDriver {
-    pub(in crate::machines) fn examine(&self, live: &Observation) -> Vec<HostReport> {
+    pub(in crate::machines) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
         let jobs = self.topology.members.iter().map(|entry| {
             let member = live.members.iter().rfind(|member| fits(entry, member));
             Job { live: member.cloned(), ..Job::at_home(entry) }
         });
-        jobs.map(|job| self.report(&job)).collect()
+        let mut reports: Vec<_> = jobs.map(|job| self.report(&job)).collect();
+        let mut sites: Vec<_> = reports.iter_mut().map(|report| &mut report.site).collect();
+        add_histories(&mut sites, live, &LocalDatabases).await;
+        reports
     }
 
     pub(in crate::machines) fn report(&self, job: &Job) -> HostReport {
@@ -61,7 +65,7 @@ impl ProcessDriver {
             state: run,
             log,
             is_database_damaged: database.as_ref().is_some_and(DatabaseExcerpt::is_damaged),
-            removed: database.and_then(|database| database.members()).unwrap_or_default().removed,
+            open_files: process.and_then(|(pid, _)| open_files(pid)),
             ..LastStart::default()
         };
         HostReport { site, last_start: Some(last_start) }
@@ -103,6 +107,13 @@ fn process_in(file: &Path) -> Option<(u32, RunState)> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let state = if status.contains("State:\tT") { RunState::Suspended } else { RunState::Running };
     (folder == file.parent()?.canonicalize().ok()?).then_some((pid, state))
+}
+
+fn open_files(pid: u32) -> Option<OpenFiles> {
+    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
+    let limit = limits.split_once("Max open files")?.1.split_whitespace().next()?.parse().ok()?;
+    let open = fs::read_dir(format!("/proc/{pid}/fd")).ok()?.count().try_into().ok()?;
+    Some(OpenFiles { open, limit })
 }
 
 fn end_of(log: &Path) -> io::Result<String> {

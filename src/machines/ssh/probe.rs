@@ -10,6 +10,7 @@
 mod boot;
 mod containers;
 mod credentials;
+mod database;
 mod disks;
 mod facts;
 mod find_supervisor_and_data;
@@ -35,15 +36,17 @@ use futures_util::future::join_all;
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{HostFacts, HostReport, Hosts};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
+use crate::storage::add_histories;
 use crate::topology::{MemberSpec, Topology};
 
 use find_supervisor_and_data::FoundMember;
 use installation::Installation;
 use inventory::Inventory;
+use last_start::Concern;
 use parse::Directories;
 use session::Session;
 
@@ -108,6 +111,7 @@ async fn probe_all(
             first_round.add(inventory, targets);
         }
     }
+    let serves = |member: &LiveMember| member.health == Health::Healthy;
     let rounds = targets.values().zip(inventories).map(async |(targets, mut inventory)| {
         let (mut reports, mut templates) = (Vec::new(), BTreeMap::new());
         for target in targets {
@@ -117,10 +121,14 @@ async fn probe_all(
                 let facts = first_round.complete(inventory, target, &mut templates).await?;
                 if reads_last_starts {
                     let own = inventory.find_member(target, None).installation;
-                    let serves =
-                        target.member.as_ref().is_some_and(|it| it.health == Health::Healthy);
+                    let concern = match &target.member {
+                        Some(member) if !serves(member) => Concern::Down,
+                        Some(_) if live.members.iter().all(serves) => Concern::None,
+                        Some(_) => Concern::Witness,
+                        None => Concern::Down,
+                    };
                     last_start =
-                        Some(inventory.session.last_start(&facts, own.as_ref(), serves).await?);
+                        Some(inventory.session.last_start(&facts, own.as_ref(), concern).await?);
                 }
                 Ok(facts)
             };
@@ -130,7 +138,10 @@ async fn probe_all(
         (reports, templates)
     });
     let (reports, templates): (Vec<_>, Vec<_>) = join_all(rounds).await.into_iter().unzip();
-    (reports.concat(), templates.into_iter().flatten().collect())
+    let mut reports = reports.concat();
+    let mut sites: Vec<_> = reports.iter_mut().map(|report| &mut report.site).collect();
+    Box::pin(add_histories(&mut sites, live, ssh)).await;
+    (reports, templates.into_iter().flatten().collect())
 }
 
 impl<'a> Probed<'a> {
@@ -161,7 +172,8 @@ impl<'a> Probed<'a> {
     pub(super) async fn report(mut self, peers: &BTreeSet<&str>) -> Result<HostReport, Finding> {
         let (own, as_it_is) = (self.found.installation.as_ref(), &StartSettings::planned(&[]));
         self.inventory.add_readiness(&self.target, &mut self.facts, own, as_it_is, peers).await?;
-        let last_start = Some(self.inventory.session.last_start(&self.facts, own, false).await?);
+        let last_start = self.inventory.session.last_start(&self.facts, own, Concern::Down).await?;
+        let last_start = Some(last_start);
         Ok(HostReport { site: self.target.site(Ok(self.facts)), last_start })
     }
 

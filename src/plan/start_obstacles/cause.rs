@@ -18,12 +18,30 @@ pub(crate) enum Cause {
     Certificates,
     Address,
     Network,
+    Names,
     Memory,
+    OpenFiles,
+    /// An etcd that its supervisor has not started holds the data.
+    RunByHand,
     Killed,
     Frozen,
     Stopped,
     Removed,
     OtherCluster,
+    /// It was added again, and its host has the data of the member that was removed.
+    OldData,
+    /// It was added, and has begun a cluster instead of joining.
+    OwnCluster,
+    /// Its host has a copy of another member's data.
+    CopiedData,
+    /// It was added, and has not joined.
+    NotJoined,
+    /// It tries to join, and was not added.
+    NotAdded,
+    /// The member list has another address for it than its host.
+    OtherAddress,
+    /// Its data may have acknowledged writes that the other members lack.
+    Split,
     UnseenHost,
     Unknown,
     /// etcdplan cannot see or manage this, although etcd may well run.

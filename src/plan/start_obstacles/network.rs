@@ -160,10 +160,10 @@ fn is_on_all_addresses(listener: &Listener) -> bool {
     ["*", "0.0.0.0", "::"].contains(&canonical_host(&listener.address).as_str())
 }
 
-/// Checks the peer connections in both directions. A refused connection is expected where no member runs yet.
+/// The first peer connection that fails, and whether it leads to this host. A refused connection is expected where no member runs yet.
 /// Dead members need not be reachable. For a restart only healthy members must be, because the restart may be
 /// what reconnects an isolated member.
-pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
+fn failed_connection<'a>(start: &Start<'a>) -> Option<(&'a String, &'a Reach, bool)> {
     let is_at = |urls: &Urls, to: &str| urls.iter().any(|url| url.authority() == to);
     let must_answer = |member: &LiveMember| {
         if start.job.is_new() { member.health.may_run() } else { member.health == Health::Healthy }
@@ -184,8 +184,26 @@ pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
         .filter(|(to, how)| **how != Reach::Connected && runs(to));
     let inward = start.peers.iter().flat_map(|peer| &peer.reach);
     let inward = inward.filter(|(to, how)| matches!(how, Reach::Failed(_)) && is_own(to));
-    let Some((to, how)) = outward.chain(inward).next() else { return Vec::new() };
-    let way = if is_own(to) {
+    outward.chain(inward).next().map(|(to, how)| (to, how, is_own(to)))
+}
+
+pub(super) fn names_resolve(start: &Start<'_>) -> Vec<Finding> {
+    let failed = failed_connection(start).filter(|(_, how, _)| how.is_unresolved());
+    let Some((to, how, is_own)) = failed else { return Vec::new() };
+    let name = to.rsplit_once(':').map_or(to.as_str(), |(name, _)| name);
+    let place = if is_own { "the host of a peer" } else { "this host" };
+    start
+        .refusal(format!("`{name}` does not resolve on {place}: {how}"))
+        .help(format!(
+            "make `{name}` resolve on the host of every member, in DNS or in `/etc/hosts`"
+        ))
+        .into()
+}
+
+pub(super) fn members_reach_each_other(start: &Start<'_>) -> Vec<Finding> {
+    let failed = failed_connection(start).filter(|(_, how, _)| !how.is_unresolved());
+    let Some((to, how, is_own)) = failed else { return Vec::new() };
+    let way = if is_own {
         "a peer cannot connect to this host"
     } else {
         "this host cannot connect to a peer"

@@ -62,9 +62,15 @@ pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
     };
     let refusal =
         start.refusal(format!("etcd rejects a setting of {}", start.job.member)).detail(rejection);
-    let refusal = match start.facts.stored.iter().flat_map(|stored| &stored.for_flags).next() {
-        Some(place) if start.occasion != Occasion::AsPlanned => {
-            refusal.help(format!("correct `{}`", place.file))
+    let named =
+        rejection.split([' ', ':']).find_map(|word| word.strip_prefix('-')).map(Key::from_flag);
+    let file = start.facts.stored.as_ref().and_then(|stored| {
+        let own = named.and_then(|key| stored.settings.get(&key)).map(|setting| &setting.file);
+        own.or(stored.for_flags.first().map(|place| &place.file))
+    });
+    let refusal = match file {
+        Some(file) if start.occasion != Occasion::AsPlanned => {
+            refusal.help(format!("correct `{file}`"))
         }
         _ => refusal.help("correct it in `host.env`; an empty value there removes a setting"),
     };

@@ -85,14 +85,14 @@ pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
         proven(start).is_some_and(|running| running.contains_key(&Key::CONFIG_FILE))
             && places().any(|place| place.syntax == Syntax::ConfigFile && place.file == fault.file)
     };
-    let faults = start.facts.faults.iter().filter(|fault| !is_proven(fault)).map(|fault| {
-        start
-            .refusal(format!("etcd does not start with `{}` as it is", fault.file))
-            .detail(&fault.why)
-            .help(format!("correct `{}`", fault.file))
+    let faults: Vec<_> = start.facts.faults.iter().filter(|fault| !is_proven(fault)).collect();
+    let by_file = faults.chunk_by(|one, next| one.file == next.file).filter_map(|faults| {
+        let file = &faults.first()?.file;
+        let refusal = start.refusal(format!("etcd does not start with `{file}` as it is"));
+        Some(refusal.details(faults.iter().map(|it| &it.why)).help(format!("correct `{file}`")))
     });
     let mut findings: Vec<_> =
-        faults.chain(forced(start.host(), &start.job.member, start.facts)).collect();
+        by_file.chain(forced(start.host(), &start.job.member, start.facts)).collect();
     let discovery = DISCOVERY.into_iter().filter(|name| start.get(name).is_some());
     let discovery = discovery.filter(|_| start.get("ETCD_INITIAL_CLUSTER").is_some());
     let proxy = start.get("ETCD_PROXY").filter(|mode| *mode != "off").map(|_| "ETCD_PROXY");

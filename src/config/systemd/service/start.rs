@@ -248,7 +248,10 @@ impl Reader<'_> {
         let mut faults: Vec<_> = flags.faults.iter().map(in_command).collect();
         let variable = |key: &Key| exec_start.environment.variables.get(key.as_str());
         for (key, why) in flags.conflicts(|key| !has_config_file && variable(key).is_some()) {
-            faults.extend(variable(&key).map(|defined| NotUnderstood::new(&defined.file, why)));
+            // The variables may come from a package's unit, so the flags are what to correct.
+            let defined = variable(&key).map(|it| &it.file).filter(|file| *file != self.file());
+            let place = defined.map(|file| format!("; the variable is in `{file}`"));
+            faults.push(in_command(&(why + &place.unwrap_or_default())));
         }
         // On a new host, the file for new settings may be missing: writing the first setting creates it.
         let created =

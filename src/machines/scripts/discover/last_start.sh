@@ -74,6 +74,8 @@ log_in_file() {
 
 process_state() {
   read -r line <"/proc/$1/stat" && line=${line##*) } && printf 'state %s\n' "${line%% *}"
+  sed -n 's/^Max open files *\([0-9]*\).*/limit \1/p' "/proc/$1/limits"
+  printf 'files %s\n' "$(find "/proc/$1/fd" -mindepth 1 -maxdepth 1 | wc -l)"
 }
 
 # excerpt FILE LENGTH OFFSET...: the size comes last, because a database grows before its header says so.

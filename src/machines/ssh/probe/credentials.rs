@@ -14,6 +14,7 @@ use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Session, question};
 use crate::machines::ssh::script_runner::SshClient;
+use crate::storage::Wanted;
 
 /// The settings of one etcd on a host.
 pub(in crate::machines::ssh) struct EtcdOnHost {
@@ -74,11 +75,12 @@ impl<'a> CredentialProbe<'a> {
             answer = others.records("path").pop().unwrap_or_default();
             path = answer.get("path").unwrap_or(&path).to_owned();
         }
+        let database = self.0.database(&path, Wanted::Members).await?;
         Ok(StoredMembers {
             host: self.0.host.clone(),
             settings: etcd.settings.clone(),
             owner: parse::directory(&answer, &path, None).data.owner,
-            ..self.0.members_in_database(&path).await?
+            ..database.and_then(|database| database.members()).unwrap_or_default()
         })
     }
 

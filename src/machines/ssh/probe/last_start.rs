@@ -7,14 +7,12 @@ use tokio::time::sleep;
 use crate::base::finding::Finding;
 use crate::config::Stored;
 use crate::evidence::etcd_log::EtcdLog;
-use crate::evidence::hosts::{
-    DataState, HostFacts, LastStart, RunState, StoredMembers, Supervisor,
-};
+use crate::evidence::hosts::{DataState, HostFacts, LastStart, OpenFiles, RunState, Supervisor};
 use crate::evidence::secret_values::is_secret;
+use crate::machines::ssh::probe::database::is_damaged;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Answer, Session, question};
-use crate::storage::DatabaseExcerpt;
 
 /// For this many seconds, a start may be one turn of a crash loop that has not logged its error yet.
 const YOUNG: u64 = 3;
@@ -31,27 +29,36 @@ enum Topic {
     OtherData,
 }
 
+/// How much there is to find out about a member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Concern {
+    /// All members serve, so only the header of its database is read.
+    None,
+    /// It serves, and its log may say why another member does not.
+    Witness,
+    Down,
+}
+
 impl Session<'_> {
-    /// Of a member that serves, only the header of the database is read.
     pub(super) async fn last_start(
         &self,
         facts: &HostFacts,
         own: Option<&Installation>,
-        serves: bool,
+        concern: Concern,
     ) -> Result<LastStart, Finding> {
-        if serves {
+        let serving = LastStart { state: RunState::Running, ..LastStart::default() };
+        if concern == Concern::None {
             let header = self.ask_one(question("database_header", [&facts.data.path])).await?;
-            let is_database_damaged = is_damaged(&header);
-            return Ok(LastStart {
-                state: RunState::Running,
-                is_database_damaged,
-                ..<_>::default()
-            });
+            return Ok(LastStart { is_database_damaged: is_damaged(&header), ..serving });
         }
         let stored = own.and_then(Installation::settings).map(Stored::values).unwrap_or_default();
         let secrets = stored.into_iter().filter(|(key, value)| is_secret(key.as_str(), value));
         let secrets: Vec<_> = secrets.map(|(_, value)| value).collect();
         let mut last = self.read_last_start(facts, &secrets).await?;
+        if concern == Concern::Witness {
+            let LastStart { is_database_damaged, log, .. } = last;
+            return Ok(LastStart { is_database_damaged, log: log.of_witness(), ..serving });
+        }
         for _ in 0..YOUNG {
             if last.state != RunState::Running || last.seconds.is_none_or(|age| age >= YOUNG) {
                 break;
@@ -59,31 +66,7 @@ impl Session<'_> {
             sleep(Duration::from_secs(1)).await;
             last = self.read_last_start(facts, &secrets).await?;
         }
-        Ok(LastStart { removed: self.members_in_database(&facts.data.path).await?.removed, ..last })
-    }
-
-    /// Reads only the few pages that list the members. Empty if the database is missing or damaged.
-    pub(super) async fn members_in_database(
-        &self,
-        data_dir: &str,
-    ) -> Result<StoredMembers, Finding> {
-        let mut database = excerpt(&self.ask_one(question("database_header", [data_dir])).await?);
-        // Each round goes one level down, and a damaged tree may have cycles.
-        for _ in 0..8 {
-            let Some((length, offsets)) = database.as_ref().and_then(DatabaseExcerpt::lacking)
-            else {
-                break;
-            };
-            let numbers =
-                [length].into_iter().chain(offsets.into_iter().take(64)).map(|it| it.to_string());
-            let asked = question(
-                "excerpt",
-                [format!("{data_dir}/member/snap/db")].into_iter().chain(numbers),
-            );
-            let pages = self.ask_one(asked).await?;
-            database.take_if(|database| add_pages(database, &pages).is_none());
-        }
-        Ok(database.and_then(|database| database.members()).unwrap_or_default())
+        Ok(last)
     }
 
     async fn read_last_start(
@@ -145,8 +128,9 @@ impl Session<'_> {
                 || matches!(facts.supervisor, Supervisor::Kubelet(_)),
             log,
             is_database_damaged: is_damaged(answers.to(&Topic::Database)),
+            open_files: (number(process, "files").zip(number(process, "limit")))
+                .map(|(open, limit)| OpenFiles { open, limit }),
             other_data: other_data.collect(),
-            ..LastStart::default()
         })
     }
 }
@@ -212,23 +196,4 @@ fn of_exit(container: &Answer) -> RunState {
         Some(code @ 129..=159) => RunState::Killed { signal: code - 128 },
         _ => RunState::Failed,
     }
-}
-
-fn is_damaged(header: &Answer) -> bool {
-    excerpt(header).is_some_and(|database| database.is_damaged())
-}
-
-/// `None`: there is no database, or this machine has no place for its pages.
-fn excerpt(header: &Answer) -> Option<DatabaseExcerpt> {
-    let size = header.get("size")?.parse().ok().filter(|size| *size > 0)?;
-    let mut database = DatabaseExcerpt::new(size).ok()?;
-    add_pages(&mut database, header)?;
-    Some(database)
-}
-
-fn add_pages(database: &mut DatabaseExcerpt, answer: &Answer) -> Option<()> {
-    for part in answer.records("at") {
-        database.add(part.get("at")?.parse().ok()?, &part.bytes("bytes")?).ok()?;
-    }
-    Some(())
 }

@@ -363,18 +363,15 @@ pub(super) fn reached(
     // The engine's own DNS may know a name that the host does not.
     let has_own_dns =
         own.and_then(Installation::contained).is_some_and(|own| !own.spec.has_host_network);
-    let is_unresolved =
-        |words: &str| words.ends_with("not known") || words.ends_with("name resolution");
     let tried = peers.iter().filter(|_| answer.get("tried").is_some());
     let results = tried.filter_map(|peer| {
         let how = match answer.get(&destination(own, peer)) {
-            Some(words) if has_own_dns && is_unresolved(words) => return None,
             Some("connected") => Reach::Connected,
             Some(words) if words.ends_with("refused") => Reach::Refused,
             Some(words) => Reach::Failed(words.rsplit(": ").next().unwrap_or(words).to_lowercase()),
             None => Reach::Failed("timed out".to_owned()),
         };
-        Some(((*peer).to_owned(), how))
+        (!has_own_dns || !how.is_unresolved()).then(|| ((*peer).to_owned(), how))
     });
     results.collect()
 }

@@ -1,0 +1,118 @@
+//! Why a member does not serve, and the words for it.
+
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::cluster::member::Name;
+use crate::diagnosis::listed;
+use crate::plan::start_obstacles::{Cause, Obstacle};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Fault {
+    pub cause: Cause,
+    /// Whether its process runs, and may go on running.
+    pub runs: bool,
+    /// If not, only its log names the cause, or nothing does.
+    pub is_from_facts: bool,
+    /// The first line says the most.
+    pub evidence: Vec<Text>,
+    /// What the operator must do on the host first, in this order.
+    pub repairs: Vec<Text>,
+}
+
+impl Fault {
+    pub(super) const fn new(cause: Cause, evidence: Vec<Text>) -> Self {
+        Self { cause, runs: false, is_from_facts: true, evidence, repairs: Vec::new() }
+    }
+
+    /// Whether all that is known is that its process runs, and what that has logged.
+    pub(crate) const fn is_vague(&self) -> bool {
+        self.runs && !self.is_from_facts
+    }
+
+    /// Whether no start on the same data can succeed.
+    pub(crate) const fn needs_replacement(&self) -> bool {
+        self.repairs.is_empty()
+            && matches!(self.cause, Cause::MissingData | Cause::DamagedData | Cause::Removed)
+    }
+
+    /// Whether the host has data that must not run in this cluster.
+    pub(super) const fn has_foreign_data(&self) -> bool {
+        use Cause::{CopiedData, OldData, OtherCluster, OwnCluster, Removed};
+        matches!(self.cause, Removed | OldData | OtherCluster | OwnCluster | CopiedData)
+    }
+
+    pub(super) fn repaired_by(mut self, repair: impl Into<Text>) -> Self {
+        let repair = repair.into();
+        self.repairs.extend((!self.repairs.contains(&repair)).then_some(repair));
+        self
+    }
+
+    /// Adds a further obstacle of the same member.
+    pub(super) fn and(mut self, Obstacle { finding, .. }: Obstacle) -> Self {
+        let Finding { message, details, help, .. } = finding;
+        self.evidence.push(format!("also {}", message.as_str()).into());
+        self.evidence.extend(details.into_iter().take(1));
+        help.into_iter().take(1).fold(self, Self::repaired_by)
+    }
+
+    /// As in "etcd2 cannot start, because a setting is invalid".
+    pub(crate) fn headline(&self, members: &[Name]) -> String {
+        let (names, is_one) = (listed(members), members.len() == 1);
+        let [is, was, has, s, its] = if is_one {
+            ["is", "was", "has", "s", "its"]
+        } else {
+            ["are", "were", "have", "", "their"]
+        };
+        let what = match self.cause {
+            Cause::Stopped => format!("{is} stopped"),
+            Cause::Killed => format!("{was} killed"),
+            Cause::Frozen => format!("{is} frozen"),
+            Cause::Memory => format!("{has} run out of memory"),
+            Cause::OpenFiles => format!("{has} run out of open files"),
+            Cause::RunByHand => format!("cannot start, because another etcd holds {its} data"),
+            Cause::Removed => format!("{was} removed from the cluster, and must stay down"),
+            Cause::OldData => format!("{was} added again, but {has} the data of a removed member"),
+            Cause::OtherCluster => format!("belong{s} to another cluster, and must stay down"),
+            Cause::OwnCluster => format!("{was} added, but {has} begun {its} own cluster"),
+            Cause::CopiedData => format!("{has} a copy of the data of another member"),
+            Cause::NotJoined => format!("{was} added, but {has} not joined"),
+            Cause::NotAdded => format!("cannot join, because the member list lacks {its} address"),
+            Cause::OtherAddress => format!("{has} another address in the member list"),
+            Cause::UnseenHost => format!(
+                "{is} down, and ssh does not get to the host{}",
+                if is_one { "" } else { "s" }
+            ),
+            Cause::Network if self.runs => format!("run{s}, but {is} cut off by the network"),
+            cause if self.runs => format!("run{s}, but cannot serve, {}", because(cause)),
+            cause => format!("cannot start, {}", because(cause)),
+        };
+        format!("{names} {what}")
+    }
+}
+
+impl From<Obstacle> for Fault {
+    fn from(Obstacle { cause, finding }: Obstacle) -> Self {
+        let Finding { message, details, help, .. } = finding;
+        let evidence = [message].into_iter().chain(details).collect();
+        Self { repairs: help.into_iter().take(1).collect(), ..Self::new(cause, evidence) }
+    }
+}
+
+pub(super) const fn because(cause: Cause) -> &'static str {
+    match cause {
+        Cause::Supervisor => "because of its supervisor",
+        Cause::Settings => "because a setting is invalid",
+        Cause::Program => "because of the installed etcd",
+        Cause::Rights => "because permission is denied",
+        Cause::FullDisk => "because a disk is full",
+        Cause::UnwritableDisk => "because a disk is read-only or broken",
+        Cause::Mount => "because the right disk is not mounted",
+        Cause::MissingData => "because the data is missing",
+        Cause::DamagedData => "because the data is damaged",
+        Cause::Certificates => "because of a certificate",
+        Cause::Address => "because of a port or an address",
+        Cause::Network => "because of a firewall or the network",
+        Cause::Names => "because a host name does not resolve",
+        _ => "for an unknown cause",
+    }
+}

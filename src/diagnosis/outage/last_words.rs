@@ -1,0 +1,121 @@
+//! What the logs say about a member: its own, and those of its peers.
+
+use super::log_patterns::{cause_in, last_errors};
+use super::{Fault, Outage, Place};
+use crate::base::amount::age;
+use crate::base::text::{Text, shortened};
+use crate::evidence::etcd_log::Complaint;
+use crate::evidence::hosts::{HostFacts, Kubelet, LastStart, ManifestState, RunState, Supervisor};
+use crate::plan::start_obstacles::Cause;
+
+/// A quoted message takes at most three lines.
+const QUOTED_BYTES: usize = 170;
+
+/// How many messages of a log are quoted if nothing explains them.
+const QUOTED_MESSAGES: usize = 4;
+
+/// A peer that is turned away tries again several times a second.
+const REPEATED: usize = 3;
+
+/// As in "`etcd.service` failed 4 min ago: invalid value". If the cause is unknown, earlier errors follow.
+pub(super) fn last_words(facts: &HostFacts, last: &LastStart, cause: Cause) -> Vec<String> {
+    let LastStart { state, seconds, log, .. } = last;
+    let named = cause_in(log).filter(|(logged, _)| *logged == cause || log.is_fatal);
+    let message = named.map(|(_, message)| message).or_else(|| {
+        last_errors(log).next().filter(|_| cause == Cause::Unknown || *state == RunState::Failed)
+    });
+    let what = match state {
+        RunState::Running if message.is_some() => "runs, and has logged".to_owned(),
+        RunState::Running if cause == Cause::Unknown => "runs, and has logged no error".to_owned(),
+        RunState::Running | RunState::Suspended | RunState::Paused => return Vec::new(),
+        RunState::Stopped if message.is_none() => "was stopped".to_owned(),
+        RunState::Stopped | RunState::Failed => "failed".to_owned(),
+        RunState::OutOfMemory => "was killed for lack of memory".to_owned(),
+        RunState::Killed { signal: 9 } => {
+            "was killed by SIGKILL, by a person or for lack of memory,".to_owned()
+        }
+        RunState::Vanished => {
+            "ended without an error, as after a kill or for lack of memory,".to_owned()
+        }
+        RunState::Killed { signal } => format!("was killed by signal {signal}"),
+    };
+    let supervisor = match &facts.supervisor {
+        Supervisor::Kubelet(Kubelet { state: ManifestState::Active, .. }) => {
+            "the static pod".to_owned()
+        }
+        Supervisor::Kubelet(_) => return Vec::new(),
+        other => format!("`{}`", other.name().unwrap_or("etcd")),
+    };
+    let when =
+        seconds.filter(|_| state.has_ended()).map(|seconds| format!(" {} ago", age(seconds)));
+    let what = format!("{supervisor} {what}{}", when.unwrap_or_default());
+    let reason = message.map(|message| format!(": {}", quoted(message)));
+    let first = format!("{}{}", what.trim_end_matches(','), reason.unwrap_or_default());
+    let earlier =
+        last_errors(log).filter(|other| cause == Cause::Unknown && Some(*other) != message);
+    let earlier = earlier.map(|message| format!("before that: {}", quoted(message)));
+    [first].into_iter().chain(earlier).take(QUOTED_MESSAGES).collect()
+}
+
+impl Place<'_> {
+    pub(super) fn last_words(&self, cause: Cause) -> Vec<Text> {
+        let lines = self.seen.map(|(facts, last)| last_words(facts, last, cause));
+        lines.iter().flatten().map(|line| self.at_host(line)).collect()
+    }
+}
+
+impl Outage<'_> {
+    /// The last distinct things that the other members have logged about this one.
+    pub(super) fn words_of_peers(&self, place: &Place<'_>) -> Vec<Text> {
+        let mut all: Vec<_> = self.complaints_about(place).collect();
+        all.sort_by_key(|(_, complaint)| complaint.text.clone());
+        all.dedup_by_key(|(_, complaint)| complaint.text.clone());
+        all.sort_by_key(|(_, complaint)| std::cmp::Reverse(complaint.times));
+        all.into_iter().take(QUOTED_MESSAGES / 2).map(|(peer, it)| has_logged(peer, it)).collect()
+    }
+
+    /// etcd also checks the address that a peer connects from, and only the log of the other end shows that.
+    pub(super) fn rejected_by_peers(&self, place: &Place<'_>) -> Option<Fault> {
+        let is_rejection = |(_, complaint): &(_, &Complaint)| {
+            let text = complaint.text.as_str();
+            let is_for_name = ["certificate is valid for", "does not match any of"];
+            complaint.times >= REPEATED
+                && text.contains("rejected connection")
+                && is_for_name.iter().any(|words| text.contains(words))
+        };
+        let (peer, complaint) =
+            self.complaints_about(place).find(is_rejection).filter(|_| place.runs())?;
+        let evidence = vec![
+            format!("its peers reject the peer certificate of {}", place.name).into(),
+            has_logged(peer, complaint),
+        ];
+        let repair = format!(
+            "give {} a peer certificate that also names the address that its host connects from",
+            place.name
+        );
+        Some(Fault { runs: true, ..Fault::new(Cause::Certificates, evidence) }.repaired_by(repair))
+    }
+
+    fn complaints_about(
+        &self,
+        place: &Place<'_>,
+    ) -> impl Iterator<Item = (&Place<'_>, &Complaint)> {
+        let member = place.member.iter();
+        // etcd writes ids without leading zeros.
+        let ids = member.clone().map(|member| format!("{:x}", member.id.0));
+        let hosts = member.flat_map(|member| &member.peer_urls).map(|url| url.canonical_host());
+        let names: Vec<_> = ids.chain(hosts).collect();
+        let peers = self.places.iter().filter(move |peer| peer.site != place.site && peer.runs());
+        let all = peers.filter_map(|peer| Some((peer, &peer.seen?.1.log.complaints)));
+        all.flat_map(|(peer, complaints)| complaints.iter().map(move |it| (peer, it)))
+            .filter(move |(_, complaint)| names.iter().any(|name| complaint.about.contains(name)))
+    }
+}
+
+fn has_logged(peer: &Place<'_>, complaint: &Complaint) -> Text {
+    format!("{} has logged: {}", peer.name, quoted(&complaint.text)).into()
+}
+
+fn quoted(message: &Text) -> String {
+    shortened(message.as_str(), QUOTED_BYTES)
+}

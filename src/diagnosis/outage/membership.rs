@@ -1,0 +1,180 @@
+//! Compares the member list with the settings and the data of each host. A change of members that was left half done is
+//! a difference between those three.
+
+use std::collections::BTreeSet;
+
+use super::{Fault, Outage, Place};
+use crate::base::text::Text;
+use crate::base::url::{Url, Urls};
+use crate::cluster::member::{Health, MemberId};
+use crate::cluster::observation::LiveMember;
+use crate::config::Key;
+use crate::evidence::hosts::{HostFacts, Owner, RunState, StoredMembers};
+use crate::plan::host_settings::{CLUSTER_STATE, urls};
+use crate::plan::start_obstacles::Cause;
+
+impl Outage<'_> {
+    /// `None`: the three agree, or the host has nothing to do with the cluster yet.
+    pub(super) fn difference(&self, place: &Place<'_>) -> Option<Fault> {
+        let Some((facts, last)) = place.seen else { return self.never_reached(place) };
+        let mut fault = if let Some(fault) = self.foreign_data(place, facts) {
+            fault
+        } else if place.member.is_none() {
+            self.other_address(place, facts).or_else(|| self.not_added(place, facts))?
+        } else if place.is_unstarted() && facts.data.owner.is_none() {
+            Fault::new(Cause::NotJoined, Vec::new())
+        } else {
+            return None;
+        };
+        if let Some(member) = place.member.as_ref().filter(|_| place.is_unstarted()) {
+            fault.evidence.insert(0, was_added(member));
+            fault.evidence.extend(self.wrong_first_start(place, facts, fault.cause));
+        }
+        if !fault.has_foreign_data() && last.state == RunState::Failed {
+            fault.evidence.extend(place.last_words(fault.cause));
+        }
+        Some(fault)
+    }
+
+    fn foreign_data(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
+        let (Owner { member, cluster }, ours) = (facts.data.owner?, self.cluster?);
+        let anchor = self.anchor.filter(|anchor| *anchor != place.site);
+        let pick = |added, other| if place.is_unstarted() { added } else { other };
+        let other_cluster = pick(Cause::OwnCluster, Cause::OtherCluster);
+        let (cause, whose) = if cluster != ours {
+            (other_cluster, format!("cluster {cluster}, and its peers have {ours}"))
+        } else if anchor.is_some_and(|anchor| place.site.is_of_other_cluster_than(anchor)) {
+            (other_cluster, "a second cluster with the same id, which began on empty disks".into())
+        } else if anchor.is_some_and(|anchor| place.site.has_removed(anchor)) {
+            (other_cluster, "a member that has dropped its peers, as by `force-new-cluster`".into())
+        } else if self.is_removed(member) {
+            let whose = format!("member {member}, which its peers no longer list");
+            (pick(Cause::OldData, Cause::Removed), whose)
+        } else {
+            (Cause::CopiedData, format!("{}, whose host has it too", self.original(place, member)?))
+        };
+        let evidence = place.at_host(&format!("`{}` has the data of {whose}", facts.data.path));
+        Some(Fault::new(cause, vec![evidence]))
+    }
+
+    /// Without a quorum, only the databases of its peers tell.
+    fn is_removed(&self, member: MemberId) -> bool {
+        match self.live.filter(|_| self.has_quorum()) {
+            Some(live) => live.member(member).is_none(),
+            None => self
+                .anchor
+                .and_then(|it| it.history())
+                .is_some_and(|it| it.removed.contains(&member)),
+        }
+    }
+
+    /// The member whose data this host has, if that member also has it on its own host.
+    fn original(&self, place: &Place<'_>, owner: MemberId) -> Option<&LiveMember> {
+        let is_home = |other: &&Place<'_>| {
+            other.site != place.site
+                && other.member.as_ref().is_some_and(|member| member.id == owner)
+                && other
+                    .site
+                    .data()
+                    .and_then(|data| data.owner)
+                    .is_some_and(|it| it.member == owner)
+        };
+        let is_copy = place.member.as_ref().is_none_or(|member| member.id != owner);
+        self.places.iter().find(is_home).filter(|_| is_copy)?.member.as_ref()
+    }
+
+    /// The data of a listed member is here, and the list does not lead here.
+    fn other_address(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
+        let owner = facts.data.owner?.member;
+        let listed = self.members.iter().find(|member| member.id == owner)?;
+        // A move that is under way has its own way on.
+        let entry = place.entry(self.file.topology).filter(|_| facts.process.is_some())?;
+        let (old, new) = (&listed.peer_urls, &entry.peer_urls);
+        let evidence = format!("it runs here, at `{new}`, but its peers look for it at `{old}`");
+        Some(Fault::new(Cause::OtherAddress, vec![place.at_host(&evidence)]))
+    }
+
+    /// Somebody has started etcd for this cluster without `member add`. A typo in that command is told at the member
+    /// that it has added.
+    fn not_added(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
+        let has_typo = self.places.iter().any(|other| other.is_unstarted() && other.seen.is_none());
+        let evidence = self.unknown_address(place, facts).filter(|_| !has_typo)?;
+        Some(Fault::new(Cause::NotAdded, vec![evidence]))
+    }
+
+    fn never_reached(&self, place: &Place<'_>) -> Option<Fault> {
+        let member = place.member.as_ref().filter(|_| place.is_unstarted())?;
+        let mut evidence = vec![was_added(member)];
+        evidence.extend(place.site.facts().err().map(|why| why.message.clone()));
+        evidence.extend(self.waiting_to_be_added().map(|(_, line)| line));
+        Some(Fault::new(Cause::NotJoined, evidence))
+    }
+
+    /// The hosts whose etcd has tried to join at an address that no member has.
+    pub(super) fn waiting_to_be_added(&self) -> impl Iterator<Item = (&Place<'_>, Text)> {
+        self.places
+            .iter()
+            .filter_map(|place| Some((place, self.unknown_address(place, place.seen?.0)?)))
+    }
+
+    fn unknown_address(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Text> {
+        let has_failed = place.seen?.1.state == RunState::Failed;
+        let is_known = |url: &_| self.members.iter().any(|member| member.peer_urls.contains(url));
+        let own = urls(&facts.settings()?, &Key::PEER_URLS);
+        let is_for_us = first_members(facts).iter().any(is_known);
+        (has_failed && place.member.is_none() && facts.data.owner.is_none() && is_for_us)
+            .then(|| place.at_host(&format!("etcd tries to join as `{own}`, which no member has")))
+    }
+
+    /// The settings that keep a member that was added from joining.
+    fn wrong_first_start(&self, place: &Place<'_>, facts: &HostFacts, cause: Cause) -> Vec<Text> {
+        let Some(stored) = facts.stored.as_ref().filter(|_| cause != Cause::OldData) else {
+            return Vec::new();
+        };
+        let first = first_members(facts);
+        if first.is_empty() {
+            return vec![place.at_host("etcd is not set up to join yet")];
+        }
+        let file = |key: &Key| {
+            stored.settings.get(key).map_or(&stored.place_of(key, None).file, |it| &it.file)
+        };
+        let mut lines = Vec::new();
+        let state = stored.get(&CLUSTER_STATE).unwrap_or("new");
+        if state != "existing" {
+            let file = file(&CLUSTER_STATE);
+            lines.push(format!(
+                "`{CLUSTER_STATE}` is `{state}` in `{file}`, and a join needs `existing`"
+            ));
+        }
+        let key = Key::named("ETCD_INITIAL_CLUSTER");
+        let listed: BTreeSet<_> =
+            self.members.iter().flat_map(|it| &it.peer_urls).cloned().collect();
+        for (urls, what) in
+            [(&listed - &first, "lacks"), (&first - &listed, "has no member's URL in")]
+        {
+            let urls: Urls = urls.into_iter().collect();
+            lines.extend(
+                (!urls.is_empty()).then(|| format!("`{key}` in `{}` {what} `{urls}`", file(&key))),
+            );
+        }
+        lines.iter().map(|line| place.at_host(line)).collect()
+    }
+}
+
+impl Place<'_> {
+    pub(super) fn is_unstarted(&self) -> bool {
+        self.member.as_ref().is_some_and(|member| member.health == Health::Unstarted)
+    }
+}
+
+fn was_added(member: &LiveMember) -> Text {
+    let LiveMember { id, peer_urls, .. } = member;
+    format!("member {id} was added at `{peer_urls}`, and has never started in this cluster").into()
+}
+
+/// The peer URLs in `initial-cluster`.
+fn first_members(facts: &HostFacts) -> BTreeSet<Url> {
+    let settings = facts.settings().unwrap_or_default();
+    let members = StoredMembers { settings, ..StoredMembers::default() }.in_settings();
+    members.iter().flat_map(|member| &member.peer_urls).cloned().collect()
+}

@@ -1,0 +1,84 @@
+//! A host, with the member that runs there or should.
+
+use crate::base::text::Text;
+use crate::cluster::member::{Health, Name, first_member};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::hosts::{HostFacts, HostReport, LastStart, Site, Unpublished};
+use crate::plan::diff::pair::{as_member, fits};
+use crate::topology::{MemberSpec, Topology};
+
+pub(super) struct Place<'a> {
+    pub site: &'a Site,
+    pub name: Name,
+    /// As the cluster lists it. If no member answers, as a database lists it, or else as the file describes it.
+    pub member: Option<LiveMember>,
+    pub seen: Option<(&'a HostFacts, &'a LastStart)>,
+}
+
+impl<'a> Place<'a> {
+    /// `anchor` has the data that stands for the cluster if no member answers.
+    pub(super) fn new(
+        report: &'a HostReport,
+        topology: &Topology,
+        live: Option<&Observation>,
+        anchor: Option<&Site>,
+    ) -> Self {
+        let (site, facts) = (&report.site, report.site.facts().ok());
+        let entry = site.entry.as_ref().and_then(|name| topology.member(name));
+        let member = match live {
+            Some(live) => site.member_id.and_then(|id| live.member(id)).cloned(),
+            None => entry.and_then(|entry| stored_member(entry, site, anchor)),
+        };
+        let on_host = || {
+            let (member, listed) = (member.as_ref()?, &live?.members);
+            let name = Unpublished { member, listed, settings: &facts?.settings()? }.name_on_host();
+            name.filter(|name| topology.member(name).is_none())
+        };
+        let name = site.entry.clone().or_else(|| member.as_ref()?.name.clone()).or_else(on_host);
+        let name = name.or_else(|| Some(member.as_ref()?.to_string().into()));
+        let name = name.unwrap_or_else(|| site.host.as_str().into());
+        Self { site, name, member, seen: facts.zip(report.last_start.as_ref()) }
+    }
+
+    pub(super) fn entry<'t>(&self, topology: &'t Topology) -> Option<&'t MemberSpec> {
+        topology.member(self.site.entry.as_ref()?)
+    }
+
+    pub(super) fn runs(&self) -> bool {
+        self.seen.is_some_and(|(_, last)| !last.state.has_ended())
+    }
+
+    pub(super) fn serves(&self) -> bool {
+        self.member.as_ref().is_some_and(|it| matches!(it.health, Health::Healthy | Health::Behind))
+    }
+
+    /// The help for a stored `force-new-cluster`, with which any later start would drop the other members.
+    pub(super) fn end_of_force(&self) -> Option<Text> {
+        let (file, host) = (self.seen?.0.forced_in.as_ref()?, &self.site.host);
+        Some(format!("delete `force-new-cluster` from `{file}` on `{host}`").into())
+    }
+
+    pub(super) fn at_host(&self, words: &str) -> Text {
+        format!("`{}`: {words}", self.site.host).into()
+    }
+}
+
+/// `None`: the entry is no member, by the database of `anchor`.
+fn stored_member(entry: &MemberSpec, site: &Site, anchor: Option<&Site>) -> Option<LiveMember> {
+    let owner = site.data().and_then(|data| data.owner).map(|owner| owner.member);
+    let list = anchor.and_then(Site::history).map(|it| it.members.as_slice()).unwrap_or_default();
+    let fitting = list.iter().map(LiveMember::from).filter(|member| fits(entry, member));
+    let Some(listed) = fitting.max_by_key(|member| Some(member.id) == owner) else {
+        // That list may be older than the member.
+        let is_ours = owner.is_some() && anchor.is_some_and(|it| !it.is_apart_from(site, &[]));
+        let id = owner.unwrap_or_else(|| first_member(&entry.peer_urls, "").0);
+        return (list.is_empty() || is_ours).then(|| as_member(entry, id));
+    };
+    // The databases of some releases have no names at all.
+    let has_names = list.iter().any(|member| member.name.is_some());
+    if listed.name.is_none() && has_names && owner != Some(listed.id) {
+        return Some(LiveMember { health: Health::Unstarted, ..listed });
+    }
+    let LiveMember { id, peer_urls, role, .. } = listed;
+    Some(LiveMember { peer_urls, role, ..as_member(entry, id) })
+}

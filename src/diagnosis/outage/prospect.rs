@@ -1,0 +1,248 @@
+//! The cluster as the engine will find it, once the operator has followed the earlier helps of a remedy.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::{Fault, Outage, Place};
+use crate::base::finding::Finding;
+use crate::base::json::FORMAT_VERSION;
+use crate::base::text::Text;
+use crate::cluster::member::{Health, MemberId, Name, Role};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::evidence::hosts::{DataState, HostFacts, Hosts, Seen, Site, Unpublished};
+use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::advice::{Advisor, assumed_remains};
+use crate::plan::start_obstacles::{Cause, has_urls};
+use crate::topology::{DataPolicy, MemberSpec, Topology};
+
+#[derive(Clone)]
+pub(super) struct Prospect {
+    topology: Topology,
+    pub live: Observation,
+    hosts: Hosts,
+    evidence: Evidence,
+    /// The entries whose data keeps etcd from starting.
+    damaged: Vec<Name>,
+    /// The obstacles that the repairs remove.
+    settled: Vec<Text>,
+}
+
+impl Prospect {
+    /// After the work by hand on all hosts.
+    pub(super) fn new(outage: &Outage<'_>, faults: &[(&Place<'_>, Fault)]) -> Self {
+        let mut topology = outage.file.topology.clone();
+        topology.cluster.id = topology.cluster.id.and(outage.cluster);
+        if !outage.file.exists {
+            let unlisted = outage.places.iter().filter(|place| place.member.is_none());
+            let unlisted: Vec<_> = unlisted.filter_map(|place| place.site.entry.as_ref()).collect();
+            topology.members.retain(|entry| !unlisted.contains(&&entry.name));
+        }
+        let silent = || Observation {
+            format_version: FORMAT_VERSION.to_owned(),
+            cluster_id: outage.cluster.unwrap_or_default(),
+            ..Observation::default()
+        };
+        let live = outage.live.cloned().unwrap_or_else(silent);
+        let site = |place: &Place<'_>| Site {
+            member_id: place.member.as_ref().map(|member| member.id),
+            ..place.site.clone()
+        };
+        let mut prospect = Self {
+            topology,
+            live: Observation { members: outage.members.clone(), ..live },
+            hosts: Hosts(outage.places.iter().map(site).collect()),
+            // All other evidence is about the members that answer.
+            evidence: outage.live.map(|_| outage.file.evidence.clone()).unwrap_or_default(),
+            damaged: Vec::new(),
+            settled: Vec::new(),
+        };
+        for (place, fault) in faults {
+            prospect.repair(place, fault);
+            if let Some(member) = outage.on_host(place).filter(|_| !fault.repairs.is_empty()) {
+                prospect.settled.extend(member.certain_obstacles().map(|it| it.finding.message));
+            }
+        }
+        prospect
+    }
+
+    /// Once all members that can come back serve. The others are `lost`.
+    pub(super) fn with_quorum(mut self, lost: &[MemberId]) -> Self {
+        for member in self.live.members.iter_mut().filter(|it| it.health != Health::Unstarted) {
+            let is_back = !lost.contains(&member.id);
+            member.health = if is_back { Health::Healthy } else { Health::Dead };
+            member.endpoint = member.client_urls.first().filter(|_| is_back).cloned();
+        }
+        let leader = self.live.voters().find(|it| it.endpoint.is_some()).map(|it| it.id);
+        self.live.leader = leader;
+        self.live.disturbances.remove(&Disturbance::Election);
+        self.evidence.broken_links.clear();
+        self.hosts.0.iter_mut().filter_map(facts_mut).for_each(|it| it.readiness.reach.clear());
+        self
+    }
+
+    /// Adds the entry of a host's member to the file, unless it has one. Returns the help for that.
+    pub(super) fn add_entry(&mut self, outage: &Outage<'_>, place: &Place<'_>) -> Option<String> {
+        let drafted = place.entry(outage.file.topology);
+        if drafted.is_some_and(|entry| self.topology.member(&entry.name).is_some()) {
+            return None;
+        }
+        let mut entry = drafted.cloned().or_else(|| new_entry(outage, place))?;
+        entry.complete(&self.topology.host, &self.topology.services());
+        let address = Some(entry.address()).filter(|it| *it != entry.peer_urls.first_host());
+        let address = address.map(|address| format!(", host: {{ address: {} }}", json!(address)));
+        let fields = format!(
+            "name: {}, peerURLs: {}, clientURLs: {}{}",
+            json!(entry.name),
+            json!(entry.peer_urls),
+            json!(entry.client_urls),
+            address.unwrap_or_default()
+        );
+        if let Some(site) = self.site(place) {
+            site.entry = Some(entry.name.clone());
+        }
+        self.topology.members.push(entry);
+        Some(format!("add this entry to `members`: `- {{ {fields} }}`"))
+    }
+
+    /// Takes the entry of a host's member out of the file, if it has one.
+    pub(super) fn remove_entry(&mut self, place: &Place<'_>) -> Option<Name> {
+        let name = self.site(place)?.entry.take()?;
+        self.topology.members.retain(|entry| entry.name != name);
+        Some(name)
+    }
+
+    pub(super) fn keep_in_place(&mut self, place: &Place<'_>) {
+        let own = self
+            .topology
+            .members
+            .iter_mut()
+            .filter(|it| Some(&it.name) == place.site.entry.as_ref());
+        own.for_each(|entry| entry.data = DataPolicy::InPlace);
+        // A plan then looks for the member at its entry.
+        let owner = place.site.data().and_then(|data| data.owner).map(|owner| owner.member);
+        self.hosts.0.retain(|site| site.member_id != owner || site.facts().is_ok());
+    }
+
+    /// `adopt` allows an even number of voters only if the cluster has one.
+    pub(super) fn needs_even_voters(&self, outage: &Outage<'_>) -> bool {
+        let is_even = self.live.standing().voters.is_multiple_of(2);
+        let allows =
+            if outage.file.exists { self.topology.policy.allow_even_voters } else { is_even };
+        !allows && self.topology.voters().count().is_multiple_of(2)
+    }
+
+    /// The members that `recover` will find no data of, by the names that it gives them.
+    pub(super) fn without_data(&self) -> BTreeSet<Name> {
+        let disks =
+            assumed_remains(&self.topology, &self.live, Some(&self.hosts), &[]).survey.disks;
+        let lacks_data =
+            |member: &&LiveMember| disks.values().flatten().all(|it| it.member != member.id);
+        let name = |member: &LiveMember| {
+            let entry = self.hosts.of_member(member.id).and_then(|site| site.entry.clone());
+            entry.unwrap_or_else(|| member.to_string().into())
+        };
+        self.live.members.iter().filter(lacks_data).map(name).collect()
+    }
+
+    /// Why the engine refuses the command of a help.
+    pub(super) fn obstacles(&self, help: &str) -> Vec<Finding> {
+        let mut found = self.ask(|advisor| advisor.obstacles(&help.into()));
+        found.retain(|obstacle| !self.settled.contains(&obstacle.message));
+        found
+    }
+
+    /// Adds a help to a finding, or else what stands in the way of its command.
+    pub(super) fn offer(&self, finding: &mut Finding, help: &str) {
+        self.ask(|advisor| advisor.offer(finding, help.into(), &self.settled));
+    }
+
+    fn ask<T>(&self, question: impl FnOnce(Advisor<'_>) -> T) -> T {
+        let Self { topology, live, hosts, damaged, .. } = self;
+        let remains = assumed_remains(topology, live, Some(hosts), damaged);
+        let evidence = Evidence { remains, hosts: Some(hosts.clone()), ..self.evidence.clone() };
+        question(Advisor {
+            topology,
+            seen: &Recording { live: live.clone(), evidence },
+            refused: None,
+        })
+    }
+
+    fn repair(&mut self, place: &Place<'_>, fault: &Fault) {
+        if fault.cause == Cause::DamagedData {
+            self.damaged.extend(place.site.entry.clone());
+        }
+        let is_stopped = fault.has_foreign_data() || fault.cause == Cause::RunByHand;
+        if is_stopped {
+            self.stop_member(place);
+        }
+        let Some(facts) = self.site(place).and_then(facts_mut) else { return };
+        facts.forced_in = None;
+        if is_stopped {
+            let before = facts.clone();
+            facts.readiness.listeners.retain(|listener| !before.is_own(listener));
+            (facts.process, facts.is_taken) = (None, false);
+        }
+        if fault.has_foreign_data() {
+            if renames_by_hand(fault) {
+                (facts.data.state, facts.data.owner, facts.data.beginning) =
+                    (DataState::Empty, None, None);
+            }
+        } else if !fault.repairs.is_empty() && !shows_member(facts) {
+            // Only the repair will show the settings or the data, and the command then reads them itself.
+            self.hosts.0.retain(|site| !is_same(site, place.site));
+        }
+    }
+
+    fn stop_member(&mut self, place: &Place<'_>) {
+        let id = place.member.as_ref().map(|member| member.id);
+        let Some(member) = self.live.members.iter_mut().find(|it| Some(it.id) == id) else {
+            return;
+        };
+        self.live.strangers.retain(|url, _| !member.client_urls.contains(url));
+        (member.endpoint, member.connected) = (None, false);
+        if member.health != Health::Unstarted {
+            member.health = Health::Dead;
+        }
+    }
+
+    fn site(&mut self, place: &Place<'_>) -> Option<&mut Site> {
+        self.hosts.0.iter_mut().find(|site| is_same(site, place.site))
+    }
+}
+
+/// A join renames the data of a removed member itself, but never touches any other.
+pub(super) const fn renames_by_hand(fault: &Fault) -> bool {
+    matches!(fault.cause, Cause::OtherCluster | Cause::OwnCluster | Cause::CopiedData)
+}
+
+fn shows_member(facts: &HostFacts) -> bool {
+    facts.data.owner.is_some() && facts.stored.as_ref().is_some_and(|it| has_urls(&it.values()))
+}
+
+fn is_same(site: &Site, original: &Site) -> bool {
+    let is_its_member = original.member_id.is_some() && site.member_id == original.member_id;
+    site.host == original.host && (is_its_member || site.entry == original.entry)
+}
+
+fn facts_mut(site: &mut Site) -> Option<&mut HostFacts> {
+    if let Seen::Facts(facts) = &mut site.seen { Some(facts) } else { None }
+}
+
+/// The entry of a listed member that the file lacks.
+fn new_entry(outage: &Outage<'_>, place: &Place<'_>) -> Option<MemberSpec> {
+    let (member, settings) =
+        (place.member.as_ref()?, &place.seen?.0.settings().unwrap_or_default());
+    let unpublished = Unpublished { member, listed: &outage.members, settings };
+    let published = Some(member.client_urls.clone()).filter(|urls| !urls.is_empty());
+    let name = member.name.clone().or_else(|| unpublished.name_on_host());
+    let name = name.filter(|name| outage.file.topology.member(name).is_none());
+    Some(MemberSpec {
+        name: name.unwrap_or_else(|| format!("member-{}", member.id).into()),
+        peer_urls: member.peer_urls.clone(),
+        client_urls: (published.or_else(|| unpublished.client_urls_on_host()))
+            .unwrap_or_else(|| [unpublished.guessed_client_url()].into_iter().collect()),
+        role: Role::Voter,
+        ..MemberSpec::default()
+    })
+}

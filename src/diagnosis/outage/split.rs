@@ -1,0 +1,132 @@
+//! Members whose data has parted, where the side that would be set aside may have acknowledged writes of its own. Only
+//! the operator can choose, so each side gets the remedies that would apply if it were the cluster.
+
+use super::remedy::{Faults, Remedies, Remedy};
+use super::{Fault, Incident, Outage, Place};
+use crate::base::finding::Finding;
+use crate::base::help::{ALTERNATIVE, TO_KEEP};
+use crate::cluster::member::Name;
+use crate::diagnosis::listed;
+use crate::evidence::hosts::Site;
+use crate::plan::start_obstacles::Cause;
+
+/// The hosts whose data could work together.
+struct Side<'a> {
+    places: Vec<&'a Place<'a>>,
+    is_ours: bool,
+}
+
+impl<'a> Outage<'a> {
+    /// `None`: no member's data has writes that the cluster lacks.
+    pub(super) fn split(&'a self, faults: &Faults<'a>) -> Option<Incident> {
+        // The data of some other cluster on a spare host is no alternative to this one.
+        let was_member = |(place, fault): &&(&Place<'_>, Fault)| {
+            fault.has_foreign_data() && (place.member.is_some() || fault.cause == Cause::Removed)
+        };
+        let strangers: Vec<_> = faults.iter().filter(was_member).collect();
+        let mut sides = Vec::<Side<'a>>::new();
+        for (place, _) in &strangers {
+            let is_with = |side: &&mut Side<'_>| {
+                side.places.iter().all(|other| !other.site.is_apart_from(place.site, &[]))
+            };
+            match sides.iter_mut().find(is_with) {
+                Some(side) => side.places.push(place),
+                None => sides.push(Side { places: vec![place], is_ours: false }),
+            }
+        }
+        sides.retain(|side| side.places.iter().any(|place| self.may_have_own_writes(place)));
+        let (ours, theirs) = (Side { places: self.own_side(), is_ours: true }, sides.first()?);
+        let members: Vec<_> = sides.iter().flat_map(Side::names).collect();
+        let verb = if ours.places.len() == 1 { "lacks" } else { "lack" };
+        let message = format!(
+            "{} may have acknowledged writes that {} {verb}",
+            listed(&members),
+            listed(ours.names())
+        );
+        let forced = self.places.iter().filter_map(|place| {
+            let file = place.seen?.0.forced_in.as_ref()?;
+            Some(place.at_host(&format!("`force-new-cluster` is set in `{file}`")))
+        });
+        let evidence = strangers.iter().filter_map(|(_, fault)| fault.evidence.first().cloned());
+        let mut finding = Finding::error("W0305", message).details(forced).details(evidence);
+
+        let is_contained = ours.places.iter().all(|place| {
+            !place.site.may_have_own_writes(&theirs.sites(), &self.sites(), &self.members)
+        });
+        let contained =
+            format!("the data of {} has no write of its own, so far", listed(ours.names()));
+        sides.insert(if is_contained { sides.len() } else { 0 }, ours);
+        finding = finding.details(sides.iter().filter_map(Side::revision));
+        finding = finding.details(is_contained.then_some(contained));
+        let count = sides.len();
+        for side in &sides {
+            let Finding { details, mut help, .. } = self.way_to_keep(side, faults);
+            let order = if finding.help.is_empty() { "" } else { ALTERNATIVE };
+            let loses_nothing = is_contained && !side.is_ours && count == 2;
+            let loss = if loses_nothing { "" } else { ", and lose the writes that it lacks" };
+            if let Some(first) = help.first_mut() {
+                let names = listed(side.names());
+                *first = format!("{order}{TO_KEEP}{names}{loss}: {}", first.as_str()).into();
+            }
+            finding.details.extend(details);
+            finding.help.extend(help);
+        }
+        Some(Incident { members, cause: Cause::Split, remedy: Remedy::Choose, finding })
+    }
+
+    /// Whether a host has data apart from the cluster's, with writes that the cluster may lack.
+    pub(super) fn may_have_own_writes(&self, place: &Place<'_>) -> bool {
+        let own: Vec<_> = self.own_side().iter().map(|place| place.site).collect();
+        !own.contains(&place.site)
+            && place.site.may_have_own_writes(&own, &self.sites(), &self.members)
+    }
+
+    fn own_side(&self) -> Vec<&Place<'a>> {
+        let is_ours = |place: &&Place<'_>| {
+            place.site.data().is_some()
+                && self
+                    .anchor
+                    .is_some_and(|anchor| !place.site.is_apart_from(anchor, &self.members))
+        };
+        self.places.iter().filter(is_ours).collect()
+    }
+
+    fn sites(&self) -> Vec<&Site> {
+        self.places.iter().map(|place| place.site).collect()
+    }
+
+    /// Only the helps of the result count, and the details about what stands in their way.
+    fn way_to_keep(&'a self, side: &Side<'a>, faults: &Faults<'a>) -> Finding {
+        let newest = side.sites().into_iter().max_by_key(|it| it.history().map(|it| it.revision));
+        let other = newest.filter(|_| !side.is_ours).map(|anchor| self.as_seen_from(anchor));
+        let other_faults = other.as_ref().map(|outage| outage.faults().0);
+        let outage = other.as_ref().unwrap_or(self);
+        let mut faults = other_faults.unwrap_or_else(|| faults.to_vec());
+        faults.retain(|(_, fault)| !fault.is_vague());
+        let mut way = Remedies::new(outage, &faults).as_one(Finding::error("W0305", ""));
+        let id =
+            outage.cluster.filter(|id| self.file.topology.cluster.id.is_some_and(|it| it != *id));
+        let edit = id
+            .filter(|_| self.file.exists)
+            .map(|id| format!("set `cluster.id` in the file to `{id}`").into());
+        let unforced = outage.places.iter().filter_map(Place::end_of_force).chain(edit);
+        let unforced: Vec<_> = unforced.filter(|help| !way.help.contains(help)).collect();
+        way.help.splice(0..0, unforced);
+        way
+    }
+}
+
+impl Side<'_> {
+    fn names(&self) -> Vec<Name> {
+        self.places.iter().map(|place| place.name.clone()).collect()
+    }
+
+    fn sites(&self) -> Vec<&Site> {
+        self.places.iter().map(|place| place.site).collect()
+    }
+
+    fn revision(&self) -> Option<String> {
+        let revision = self.sites().iter().filter_map(|site| site.history()?.revision).max()?;
+        Some(format!("the data of {} is at revision {revision}", listed(self.names())))
+    }
+}

@@ -1,0 +1,100 @@
+//! Whether the data on one host has writes that the data on others lacks.
+//!
+//! Members of one cluster share one history, so a dead member has nothing of its own. A history forks when somebody
+//! restores one member, starts it with `force-new-cluster`, or lets members without data begin again.
+
+use crate::cluster::member::{Health, Role};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+use crate::cluster::survey::ListedMember;
+use crate::config::Key;
+use crate::evidence::hosts::{DataDirectory, History, HostFacts, Site};
+
+impl Site {
+    pub(crate) fn data(&self) -> Option<&DataDirectory> {
+        Some(&self.facts().ok()?.data).filter(|data| data.owner.is_some())
+    }
+
+    pub(crate) fn history(&self) -> Option<&History> {
+        self.data()?.history.as_ref()
+    }
+
+    /// Whether its data may be worth comparing: it is not that of a member that serves here.
+    pub(crate) fn has_idle_data(&self, live: &Observation) -> bool {
+        let member = self.member_id.and_then(|id| live.member(id));
+        let serving = member.filter(|it| matches!(it.health, Health::Healthy | Health::Behind));
+        self.data().and_then(|data| data.owner).is_some_and(|owner| {
+            serving.is_none_or(|it| (it.id, live.cluster_id) != (owner.member, owner.cluster))
+        })
+    }
+
+    /// Whether the members with these data would not work together.
+    pub(crate) fn is_apart_from(&self, other: &Self, listed: &[LiveMember]) -> bool {
+        let is_listed = |site: &Self| {
+            Some(site.data()?.owner?.member).map(|id| listed.iter().any(|it| it.id == id))
+        };
+        self.is_of_other_cluster_than(other)
+            || self.has_removed(other)
+            || other.has_removed(self)
+            || is_listed(self).zip(is_listed(other)).is_some_and(|(own, other)| own != other)
+    }
+
+    /// Two clusters have one id if both were begun with the same settings. Their first writes still differ.
+    pub(crate) fn is_of_other_cluster_than(&self, other: &Self) -> bool {
+        self.data().zip(other.data()).is_some_and(|(own, other)| {
+            own.owner.map(|it| it.cluster) != other.owner.map(|it| it.cluster)
+                || own.beginning.zip(other.beginning).is_some_and(|(own, other)| own != other)
+        })
+    }
+
+    pub(crate) fn has_removed(&self, other: &Self) -> bool {
+        let owner = other.data().and_then(|data| data.owner);
+        let owner = owner.filter(|_| !self.is_of_other_cluster_than(other));
+        self.history().zip(owner).is_some_and(|(own, other)| own.removed.contains(&other.member))
+    }
+
+    /// Whether this data may have acknowledged writes that the data at the `staying` sites lacks. `all` includes both.
+    pub(crate) fn may_have_own_writes(
+        &self,
+        staying: &[&Self],
+        all: &[&Self],
+        listed: &[LiveMember],
+    ) -> bool {
+        let staying: Vec<_> = staying.iter().filter(|other| other.data().is_some()).collect();
+        let is_empty = self.history().is_some_and(|own| own.revision.is_some_and(|it| it <= 1));
+        if is_empty || !staying.iter().any(|other| self.is_apart_from(other, listed)) {
+            return false;
+        }
+        let compared = staying.iter().filter_map(|it| self.history()?.last_write_on.get(&it.host));
+        if let Some(is_there) = compared.max() {
+            return !is_there;
+        }
+        let is_forced = |site: &&Self| site.facts().is_ok_and(HostFacts::is_forced);
+        staying.iter().any(|it| self.is_of_other_cluster_than(it) || self.has_removed(it))
+            || all.iter().any(is_forced)
+            || self.was_in_a_quorum_with(all, listed)
+    }
+
+    /// Members leave one at a time, and each removal needs a quorum. So members that were all removed, and still make a
+    /// quorum by their own lists, were forced out.
+    fn was_in_a_quorum_with(&self, all: &[&Self], listed: &[LiveMember]) -> bool {
+        let Some(own) = self.history() else { return false };
+        let is_there = |voter: &&&ListedMember| {
+            let has_it = |site: &&&Self| {
+                site.data().and_then(|data| data.owner).is_some_and(|it| it.member == voter.id)
+            };
+            all.iter().filter(has_it).any(|site| !self.is_apart_from(site, listed))
+        };
+        let voters: Vec<_> = own.members.iter().filter(|it| it.role == Role::Voter).collect();
+        let healthy = voters.iter().filter(is_there).count();
+        healthy > 0 && Standing { voters: voters.len(), healthy }.has_quorum()
+    }
+}
+
+impl HostFacts {
+    /// Whether `force-new-cluster` is set for the next start, or was for the running process.
+    pub(crate) fn is_forced(&self) -> bool {
+        let running = self.running().and_then(|values| values.get("ETCD_FORCE_NEW_CLUSTER"));
+        self.forced_in.is_some() || running.is_some_and(|value| Key::is_true(value))
+    }
+}

@@ -1,0 +1,76 @@
+//! Fetches single pages of a member's database, so that no program has to be uploaded to read it.
+
+use std::collections::BTreeMap;
+
+use crate::base::finding::Finding;
+use crate::evidence::hosts::Site;
+use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::machines::ssh::script_runner::SshClient;
+use crate::storage::{DatabaseExcerpt, DatabaseReader, Wanted};
+
+/// Each round goes one level down, and a damaged tree may have cycles.
+const ROUNDS: usize = 12;
+
+/// A damaged page may claim any number of children.
+const RANGES_IN_A_ROUND: usize = 64;
+
+impl Session<'_> {
+    /// `None`: the database is missing or empty.
+    pub(super) async fn database(
+        &self,
+        data_dir: &str,
+        wanted: Wanted<'_>,
+    ) -> Result<Option<DatabaseExcerpt>, Finding> {
+        let header = question("database_header", [data_dir]);
+        let first = self.ask_one(header.clone()).await?;
+        let Some(mut database) = excerpt(&first) else { return Ok(None) };
+        let file = format!("{data_dir}/member/snap/db");
+        for _ in 0..ROUNDS {
+            let mut by_length = BTreeMap::<u64, Vec<u64>>::new();
+            for range in database.lacking(wanted).into_iter().take(RANGES_IN_A_ROUND) {
+                by_length.entry(range.end - range.start).or_default().push(range.start);
+            }
+            if by_length.is_empty() {
+                break;
+            }
+            let asked = by_length.into_iter().map(|(length, offsets)| {
+                let numbers = [length].into_iter().chain(offsets).map(|it| it.to_string());
+                question("excerpt", [file.clone()].into_iter().chain(numbers))
+            });
+            let mut answers = self.ask(&asked.chain([header.clone()]).collect::<Vec<_>>()).await?;
+            // etcd reuses pages once it has written another header.
+            database.has_changed |= answers.pop().is_none_or(|now| now.0 != first.0);
+            if answers.iter().any(|pages| add_pages(&mut database, pages).is_none()) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(database))
+    }
+}
+
+impl DatabaseReader for SshClient {
+    async fn read(&self, site: &Site, wanted: Wanted<'_>) -> Option<DatabaseExcerpt> {
+        let session = Session { ssh: self, host: site.host.clone() };
+        session.database(&site.data()?.path, wanted).await.ok()?
+    }
+}
+
+/// By the answer to `database_header`.
+pub(super) fn is_damaged(header: &Answer) -> bool {
+    excerpt(header).is_some_and(|database| database.is_damaged())
+}
+
+/// `None`: there is no database, or this machine has no place for its pages.
+fn excerpt(header: &Answer) -> Option<DatabaseExcerpt> {
+    let size = header.get("size")?.parse().ok().filter(|size| *size > 0)?;
+    let mut database = DatabaseExcerpt::new(size).ok()?;
+    add_pages(&mut database, header)?;
+    Some(database)
+}
+
+fn add_pages(database: &mut DatabaseExcerpt, answer: &Answer) -> Option<()> {
+    for part in answer.records("at") {
+        database.add(part.get("at")?.parse().ok()?, &part.bytes("bytes")?).ok()?;
+    }
+    Some(())
+}

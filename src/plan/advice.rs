@@ -1,0 +1,196 @@
+//! Plans each command that a help offers, so that nobody is advised to run one that the engine refuses.
+//!
+//! People paste a help at three in the morning, so it counts as done by etcdplan. A refused command gives way to its
+//! obstacles and their remedies. What the command would find out itself, such as the disks, is assumed to be well.
+
+mod assumed_disks;
+mod offer;
+
+use std::collections::BTreeSet;
+use std::mem;
+
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::{Help, THEN};
+use crate::base::text::Text;
+use crate::cluster::observation::Observation;
+use crate::evidence::recording::{Evidence, Recording};
+use crate::plan::diff::ChangeKind;
+use crate::plan::document::Document;
+use crate::plan::draft::Draft;
+use crate::plan::make::make;
+use crate::plan::purpose::Purpose;
+use crate::plan::recovery::stopped_members;
+use crate::plan::request::{Request, Task};
+use crate::topology::Topology;
+
+pub(crate) use assumed_disks::assumed_remains;
+use offer::Offer;
+
+/// The remedy for an obstacle may meet another one. After this many, the operator asks again.
+const DEPTH: usize = 2;
+
+/// The evidence at hand, from which the offered commands are planned.
+#[derive(Clone, Copy)]
+pub(crate) struct Advisor<'a> {
+    pub topology: &'a Topology,
+    pub seen: &'a Recording,
+    /// The refused request that the helps belong to. A help with flags alone adds them to it.
+    pub refused: Option<&'a Request>,
+}
+
+/// [`make`], for a plan whose findings a person reads.
+pub fn make_with_advice(topology: &Topology, seen: &Recording, request: &Request) -> Document {
+    let plan = make(topology, seen, request);
+    if plan.applyable || matches!(request.task, Task::Bootstrap | Task::Destroy) {
+        return plan;
+    }
+    let mut draft = Draft::of(plan);
+    Advisor { topology, seen, refused: Some(request) }.check(&mut draft.plan.findings, is_refusal);
+    draft.seal()
+}
+
+impl Document {
+    /// Checks the helps of the errors that an apply of this plan has met in the `live` cluster.
+    pub(crate) fn check_advice(&self, live: &Observation, findings: &mut [Finding]) {
+        // Any other plan replaces the cluster that a help would be planned for.
+        if self.new_cluster().is_some() || self.purpose() == Purpose::Destroy {
+            return;
+        }
+        let request = Request { allow_outage: self.limits.allow_outage, ..Request::default() };
+        let (topology, seen) = (&self.topology, &live.clone().into());
+        Advisor { topology, seen, refused: Some(&request) }.check(findings, is_refusal);
+    }
+}
+
+impl Advisor<'_> {
+    /// Checks the helps of the chosen ones among findings that are shown together.
+    pub(crate) fn check(self, findings: &mut [Finding], is_chosen: impl Fn(&Finding) -> bool) {
+        let shown: Vec<_> = findings.iter().map(|finding| finding.message.clone()).collect();
+        for finding in findings.iter_mut().filter(|finding| is_chosen(finding)) {
+            for help in mem::take(&mut finding.help) {
+                self.add_checked(finding, help, &shown, DEPTH);
+            }
+        }
+    }
+
+    /// Adds a help, or else what stands in its way. The obstacles that are `settled` have been dealt with before it.
+    pub(crate) fn offer(self, finding: &mut Finding, help: Text, settled: &[Text]) {
+        let (Self { topology, seen, .. }, request) = (self, Request::default());
+        Advisor { topology, seen, refused: Some(&request) }
+            .add_checked(finding, help, settled, DEPTH);
+    }
+
+    /// Why the command of a help is refused. Empty: it is accepted, or cannot be planned from the evidence at hand.
+    pub(crate) fn obstacles(self, help: &Text) -> Vec<Finding> {
+        let plan = Offer::in_help(help, self).and_then(|offer| self.plan(&offer));
+        plan.as_ref().map(obstacles).unwrap_or_default()
+    }
+
+    fn add_checked(self, finding: &mut Finding, help: Text, shown: &[Text], depth: usize) {
+        let planned = Offer::in_help(&help, self).and_then(|it| Some((self.plan(&it)?, it)));
+        let Some((plan, offer)) = planned else { return add_once(&mut finding.help, help) };
+        let (known, new): (Vec<_>, Vec<_>) =
+            obstacles(&plan).into_iter().partition(|it| shown.contains(&it.message));
+        if new.is_empty() {
+            // Several refusals of one plan are mended together. Anywhere else, the known obstacle has its own help.
+            if known.is_empty() || self.refused.is_some() {
+                for effect in surprises(&plan, &offer) {
+                    add_once(&mut finding.details, effect.into());
+                }
+                add_once(&mut finding.help, help);
+            }
+            return;
+        }
+        let (mut leads_on, condition) = (false, Help::from(&help).condition());
+        let shown = &[shown, &new.iter().map(|it| it.message.clone()).collect::<Vec<_>>()].concat();
+        for obstacle in new {
+            let line = format!("`{}` is refused: {}", offer.title(), obstacle.message.as_str());
+            add_once(&mut finding.details, line.into());
+            for line in obstacle.details.into_iter().take(2) {
+                add_once(&mut finding.details, line);
+            }
+            for remedy in &obstacle.help {
+                let remedy = offer.continued_by(remedy);
+                let is_offer = Help::from(&remedy).offer().is_some();
+                leads_on |= is_offer;
+                let remedy = format!("{condition}{}", remedy.as_str()).into();
+                match depth.checked_sub(1) {
+                    Some(depth) => self.add_checked(finding, remedy, shown, depth),
+                    None if is_offer => {}
+                    None => add_once(&mut finding.help, remedy),
+                }
+            }
+        }
+        if !leads_on {
+            let step = help.as_str().strip_prefix(THEN).unwrap_or(help.as_str());
+            add_once(&mut finding.help, format!("{THEN}{step}").into());
+        }
+    }
+
+    /// `None`: too little is known of the cluster.
+    fn plan(self, offer: &Offer) -> Option<Document> {
+        let Recording { live, evidence } = self.seen;
+        let live = Some(live).filter(|live| !live.members.is_empty());
+        let live = live.or(evidence.remains.survey.live.as_ref());
+        let has_disks = !evidence.remains.survey.disks.is_empty();
+        let remains = || {
+            let mut remains = if has_disks {
+                evidence.remains.clone()
+            } else {
+                assumed_remains(self.topology, live?, evidence.hosts.as_ref(), &[])
+            };
+            remains.survey.lost.extend(offer.lost.iter().cloned());
+            Some(remains)
+        };
+        let seen = if let Task::Recover { .. } = offer.request.task {
+            let (remains, hosts) = (remains()?, evidence.hosts.clone());
+            Recording { evidence: Evidence { remains, hosts, ..<_>::default() }, ..<_>::default() }
+        } else {
+            let live = live.cloned().unwrap_or_default();
+            let mut seen = Recording { live, evidence: evidence.clone() };
+            match stopped_members::asked_for(&offer.request, &seen.live) {
+                Some(_) if self.topology.driver.reads_disks() => seen.evidence.remains = remains()?,
+                Some(_) => seen.evidence.remains.survey.disks.clear(),
+                None if seen.live.members.is_empty() => return None,
+                None => {}
+            }
+            seen
+        };
+        let has_urls = self.topology.members.iter().all(|entry| !entry.peer_urls.is_empty());
+        has_urls.then(|| make(self.topology, &seen, &offer.request))
+    }
+}
+
+/// The help of a warning is for the time after the plan.
+fn is_refusal(finding: &Finding) -> bool {
+    finding.severity > Severity::Warning
+}
+
+/// The command itself reads the hosts that are missing here.
+fn obstacles(plan: &Document) -> Vec<Finding> {
+    let refusals = plan.findings.iter().filter(|finding| is_refusal(finding));
+    refusals.filter(|finding| finding.code != code::HOST_NOT_READ).cloned().collect()
+}
+
+/// What an accepted command does that its help does not say.
+fn surprises(plan: &Document, offer: &Offer) -> Vec<String> {
+    let named = offer.request.change().map(|asked| &asked.members.restart | &asked.members.replace);
+    let named = named.filter(|named| !named.is_empty() && offer.is_whole_command());
+    let unasked = plan.changes.iter().filter(|change| {
+        let is_asked = |named: &BTreeSet<_>| change.entry.iter().any(|name| named.contains(name));
+        change.kind != ChangeKind::Keep && named.as_ref().is_some_and(|named| !is_asked(named))
+    });
+    let unasked: Vec<_> = unasked.map(|it| format!("{} {}", it.kind, it.member)).collect();
+    let of_file = (!unasked.is_empty())
+        .then(|| format!("the command below also applies the file: {}", unasked.join(", ")));
+    let is_grave = |finding: &&Finding| finding.code == code::LESS_TLS;
+    let grave = plan.findings.iter().filter(is_grave);
+    let grave = grave.map(|it| format!("with the command below, {}", it.message.as_str()));
+    of_file.into_iter().chain(grave).collect()
+}
+
+fn add_once(lines: &mut Vec<Text>, line: Text) {
+    if !lines.contains(&line) {
+        lines.push(line);
+    }
+}

@@ -1,0 +1,81 @@
+//! The disks as `recover` would find them, as far as the probes of the hosts show. All else is assumed to be well.
+
+use crate::cluster::member::{Health, Name};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
+use crate::evidence::hosts::{DataState, HostFacts, Hosts, Owner};
+use crate::evidence::remains::Remains;
+use crate::plan::diff::pair::fits;
+use crate::topology::Topology;
+
+/// `live` lists the members even if none answers. The data of the `damaged` entries is known to keep etcd from starting.
+pub(crate) fn assumed_remains(
+    topology: &Topology,
+    live: &Observation,
+    hosts: Option<&Hosts>,
+    damaged: &[Name],
+) -> Remains {
+    let mut remains = Remains::default();
+    let answers = live.members.iter().any(|member| member.endpoint.is_some());
+    remains.survey.live = answers.then(|| live.clone());
+    remains.survey.observed_at.clone_from(&live.observed_at);
+    for entry in &topology.members {
+        let (name, member) = (&entry.name, live.members.iter().find(|it| fits(entry, it)));
+        let facts = match hosts.and_then(|hosts| hosts.of_entry(name)).map(|site| site.facts()) {
+            Some(Err(_)) => {
+                remains.hosts.unreachable.insert(name.clone());
+                continue;
+            }
+            facts => facts.and_then(Result::ok).filter(|facts| !facts.data.is_guess),
+        };
+        let disk = match facts {
+            Some(facts) => as_probed(facts, member, live),
+            None => member.filter(|it| it.health != Health::Unstarted).map(|it| whole(it, live)),
+        };
+        if facts.is_none_or(|facts| facts.boot.disabled_units.is_empty()) && disk.is_some() {
+            remains.hosts.supervised.insert(name.clone());
+        }
+        let with_damage = |disk: Disk| {
+            let flaw = disk.flaw.or(damaged.contains(name).then_some(Flaw::LostDatabase));
+            Disk { flaw, ..disk }
+        };
+        remains.survey.disks.insert(name.clone(), disk.map(with_damage));
+    }
+    remains
+}
+
+fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation) -> Option<Disk> {
+    let data = &facts.data;
+    let flaw = match data.state {
+        DataState::Empty => return None,
+        DataState::Whole => None,
+        DataState::EmptyLog => Some(Flaw::LostData),
+        DataState::WithoutLog => Some(Flaw::LostLog),
+        DataState::WithoutDatabase => Some(Flaw::LostDatabase),
+        DataState::Unreadable => Some(Flaw::BrokenLog),
+    };
+    // A first start that has failed leaves an empty database.
+    let has_run = |member: &&LiveMember| member.health != Health::Unstarted;
+    let own = member.filter(has_run).map(|it| Owner { member: it.id, cluster: live.cluster_id });
+    let Owner { member, cluster } = data.owner.or(own)?;
+    let mut disk = Disk { member, cluster, flaw, ..whole(&LiveMember::default(), live) };
+    disk.state = if facts.process.is_some() { DiskState::Runs } else { DiskState::Stopped };
+    disk.log.beginning = data.beginning;
+    // The disk of a former member would show a shorter log.
+    if cluster != live.cluster_id || live.member(member).is_none() {
+        (disk.log.last, disk.log.committed) = (1, 1);
+    }
+    Some(disk)
+}
+
+fn whole(member: &LiveMember, live: &Observation) -> Disk {
+    let list: Vec<_> = live.members.iter().map(ListedMember::from).collect();
+    Disk {
+        member: member.id,
+        cluster: live.cluster_id,
+        state: if member.endpoint.is_some() { DiskState::Runs } else { DiskState::Stopped },
+        flaw: None,
+        log: Log { terms: [(1, 2)].into(), last: 2, committed: 2, beginning: None },
+        lists: [list.clone(), list],
+    }
+}

@@ -1,0 +1,38 @@
+//! Compares the data that a plan renames or deletes with the data that stays.
+
+use crate::base::finding::{Finding, code};
+use crate::cluster::member::Health;
+use crate::cluster::op::Op;
+use crate::evidence::hosts::{Hosts, Site};
+use crate::plan::document::Document;
+use crate::plan::job::Job;
+use crate::plan::purpose::Purpose;
+
+/// A recovery compares the logs themselves, and has its own warnings.
+pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Hosts) -> Vec<Finding> {
+    if plan.purpose() != Purpose::Change {
+        return Vec::new();
+    }
+    let serving = plan.base.members.iter().filter(|member| member.health == Health::Healthy);
+    let staying: Vec<_> = serving.filter_map(|member| hosts.of_member(member.id)).collect();
+    let takes_data = |job: &&Job| {
+        matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. }) || (job.starts() && job.is_new())
+    };
+    let all: Vec<_> = hosts.0.iter().collect();
+    let is_set_aside = |site: &&Site| {
+        jobs.iter().filter(takes_data).any(|job| hosts.of_job(job) == Some(site))
+            && site.may_have_own_writes(&staying, &all, &plan.base.members)
+    };
+    let warning = |site: &Site| {
+        let (host, path) = (&site.host, &site.data()?.path);
+        let message =
+            format!("`{host}`: `{path}` may have acknowledged writes that the cluster lacks");
+        let revision = site.history().and_then(|history| history.revision);
+        Finding::warning(code::OWN_WRITES, message)
+            .detail("a new member on that host does not take them over")
+            .details(revision.map(|revision| format!("that data has revision {revision}")))
+            .help("to compare both sides first: `etcdplan doctor -f FILE --hosts`")
+            .into()
+    };
+    hosts.0.iter().filter(is_set_aside).filter_map(warning).collect()
+}

@@ -1,0 +1,72 @@
+//! Reads and compares the databases of several members, wherever they are, by a few pages of each.
+
+use futures_util::future::join_all;
+
+use super::excerpt::{DatabaseExcerpt, Wanted, Write};
+use crate::cluster::observation::Observation;
+use crate::evidence::hosts::{History, Seen, Site};
+
+/// A way to the databases of sites.
+pub(crate) trait DatabaseReader {
+    /// An excerpt with the pages for what is `wanted`. `None`: the database cannot be read.
+    async fn read(&self, site: &Site, wanted: Wanted<'_>) -> Option<DatabaseExcerpt>;
+}
+
+/// Adds its history to the data of each site, unless all data serves.
+pub(crate) async fn add_histories(
+    sites: &mut [&mut Site],
+    live: &Observation,
+    reader: &impl DatabaseReader,
+) {
+    let is_forced = |site: &Site| site.facts().is_ok_and(|facts| facts.forced_in.is_some());
+    if !sites.iter().any(|site| site.has_idle_data(live) || is_forced(site)) {
+        return;
+    }
+    let read = sites.iter().map(async |site| {
+        site.data()?;
+        let database = reader.read(site, Wanted::History).await?;
+        Some((database.history()?, database.last_write()))
+    });
+    let mut last_writes = Vec::new();
+    for (found, site) in join_all(read).await.into_iter().zip(&mut *sites) {
+        let (history, last_write) = found.unzip();
+        set_history(site, history);
+        last_writes.push(last_write.flatten());
+    }
+    let all: Vec<&Site> = sites.iter().map(|site| &**site).collect();
+    let compared = all.iter().zip(&last_writes).map(async |(site, last)| {
+        let (mut history, last) = (site.history()?.clone(), last.as_ref());
+        let others = all.iter().filter(|other| site.is_apart_from(other, &live.members));
+        let answers = others
+            .map(async |other| Some((other.host.clone(), has_write(other, last?, reader).await?)));
+        history.last_write_on.extend(join_all(answers).await.into_iter().flatten());
+        Some(history)
+    });
+    for (history, site) in join_all(compared).await.into_iter().zip(sites) {
+        set_history(site, history);
+    }
+}
+
+/// A write that is missing may have been compacted, unless the database has not come so far.
+async fn has_write(site: &Site, write: &Write, reader: &impl DatabaseReader) -> Option<bool> {
+    if site.history()?.revision.is_some_and(|revision| revision < write.revision()) {
+        return Some(false);
+    }
+    let database = reader.read(site, Wanted::Write(write)).await?;
+    Some(database.write_at(write)? == *write)
+}
+
+fn set_history(site: &mut Site, history: Option<History>) {
+    if let Seen::Facts(facts) = &mut site.seen {
+        facts.data.history = history;
+    }
+}
+
+/// The databases are on this machine.
+pub(crate) struct LocalDatabases;
+
+impl DatabaseReader for LocalDatabases {
+    async fn read(&self, site: &Site, _: Wanted<'_>) -> Option<DatabaseExcerpt> {
+        DatabaseExcerpt::whole(format!("{}/member/snap/db", site.data()?.path).as_ref())
+    }
+}
