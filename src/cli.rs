@@ -6,6 +6,7 @@
 mod apply;
 mod args;
 mod backup;
+mod bug_report;
 mod connection;
 mod console;
 mod diagnostic;
@@ -37,6 +38,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::base::finding::{Finding, code};
 use crate::base::json;
+use crate::evidence::debug_log;
 use crate::evidence::recording::Recording;
 use crate::plan as plans;
 use crate::topology::schema::file_schema;
@@ -47,6 +49,7 @@ use console::Console;
 
 /// Runs the program.
 pub fn main() -> ExitCode {
+    bug_report::explain_panics();
     // Installed completion scripts of the first release ask the program on every TAB.
     clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
     let mut console = Console::new(local_help::complete);
@@ -55,9 +58,10 @@ pub fn main() -> ExitCode {
             console::use_colour(cli.color);
             console.is_quiet = cli.quiet;
             console.can_ask &= !cli.no_input;
-            console.can_redraw &= !cli.quiet;
+            let log = bug_report::start_log();
+            console.can_redraw &= !cli.quiet && !debug_log::is_on();
             console.reports_json = cli.command.fails_in_json();
-            run(&cli.command, console)
+            log.map_err(Vec::from).and_then(|()| run(&cli.command, console))
         }
         Err(error) => help(&error, console),
     };

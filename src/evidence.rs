@@ -1,10 +1,11 @@
 //! What was seen besides the member list: data, certificates, hosts, and the record of an unfinished apply.
 //!
-//! [`recording::Recording`] joins an observation with all of its evidence. Nothing here does I/O.
+//! [`recording::Recording`] joins an observation with all of its evidence. Only [`debug_log`] does I/O.
 
 pub(crate) mod certificates;
 pub(crate) mod comparison;
 pub(crate) mod databases;
+pub(crate) mod debug_log;
 pub(crate) mod disks;
 pub(crate) mod etcd_log;
 pub(crate) mod examination;

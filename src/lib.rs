@@ -142,6 +142,7 @@
 //! | backups | How does a restore drill stay private? | `etcd/drill.rs`, `storage/scratch.rs` |
 //! | output | What stays out of every output? | `evidence/secret_values.rs` |
 //! | | Is the command in a help accepted? | `plan/advice.rs` |
+//! | | What is in the log for bug reports? | `evidence/debug_log.rs`, `cli/bug_report.rs` |
 //! | | Which exit code? | `base/exit_code.rs`, `apply/ending.rs` |
 //!
 //! Some public and stored names are the program's own:

@@ -18,6 +18,10 @@ pub(crate) const ALTERNATIVE: &str = "or, ";
 /// Begins the title of a way that keeps some data, and gives other data up.
 pub(crate) const TO_KEEP: &str = "to keep the data of ";
 
+/// The help for a panic, and for a fault whose cause etcdplan has not found.
+pub(crate) const HOW_TO_REPORT: &str = "to report this, run the same command with `ETCDPLAN_LOG=debug`, and send all \
+    of its output to the maintainers of etcdplan";
+
 /// One way to fix a problem.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Help(pub Vec<Part>);

@@ -14,6 +14,7 @@ use crate::base::json;
 use crate::base::text::sha256;
 use crate::cli::console::Console;
 use crate::compat::format1;
+use crate::evidence::debug_log;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::{self, Secrets};
 use crate::machines::Machines;
@@ -183,6 +184,7 @@ fn parse_contents(
             Contents::Shared { warnings } => return Ok(Contents::Shared { warnings }),
         };
     let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
+    secrets.values().for_each(|secret| debug_log::hide(secret));
     // The digest of a file with secrets could be used to verify guesses of those secrets.
     let sha256 = match secret_values::first_withheld(&topology) {
         // Several files count by their result, which also leaves out a secret that is overridden.

@@ -5,17 +5,19 @@ use std::sync::Arc;
 
 use etcd_client::{Channel, Client};
 use flate2::read::GzDecoder;
-use http::Request;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
+use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper_rustls::{DefaultServerNameResolver, HttpsConnector};
 use hyper_util::client::legacy::Client as HttpClient;
 use hyper_util::rt::TokioExecutor;
 use rustls::ClientConfig;
 use tokio::time::timeout;
-use tonic::transport::Endpoint;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::transport::{self, Endpoint};
 use tower::util::BoxCloneSyncService;
-use tower::{BoxError, ServiceExt as _};
+use tower::{BoxError, ServiceExt as _, service_fn};
 
 use super::connection_settings::Settings;
 use super::login::Login;
@@ -24,6 +26,7 @@ use super::timeouts;
 use super::tls::{PemFiles, Tls};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
+use crate::evidence::debug_log::Logged;
 
 /// The size limit for a page. A large member's page is about 200 KB.
 const PAGE_LIMIT: usize = 8 << 20;
@@ -72,8 +75,10 @@ impl Connector {
         login: Option<Arc<Login>>,
     ) -> Result<Client, etcd_client::Error> {
         let grpc = https(&self.network, self.tls.config(b"h2", Some(endpoint)), self.is_https_only);
-        let channel = Endpoint::from_shared(endpoint.to_string())?
-            .connect_with_connector_lazy(grpc)
+        let channel =
+            Endpoint::from_shared(endpoint.to_string())?.connect_with_connector_lazy(grpc);
+        let endpoint = endpoint.clone();
+        let channel = service_fn(move |request| call(channel.clone(), endpoint.clone(), request))
             .map_request(move |request| match &login {
                 Some(login) => login.sign(request),
                 None => request,
@@ -94,8 +99,7 @@ impl Connector {
 
     /// The value of one response header of a page. There is no time limit.
     pub(super) async fn header(&self, url: &Url, path: &str, name: &str) -> Option<String> {
-        let request = Request::get(format!("{}{path}", url.as_str().trim_end_matches('/')));
-        let page = self.pages.request(request.body(Empty::new()).ok()?).await.ok()?;
+        let page = self.get(url, path, Encoding::Identity).await.ok()?;
         Some(page.headers().get(name)?.to_str().ok()?.to_owned())
     }
 
@@ -106,9 +110,7 @@ impl Connector {
         path: &str,
         encoding: Encoding,
     ) -> Result<String, BoxError> {
-        let url = format!("{}{path}", endpoint.as_str().trim_end_matches('/'));
-        let request = Request::get(url).header(ACCEPT_ENCODING, encoding.as_ref());
-        let page = self.pages.request(request.body(Empty::new())?).await?;
+        let page = self.get(endpoint, path, encoding).await?;
         let is_compressed =
             page.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding == "gzip");
         let sent = Limited::new(page.into_body(), PAGE_LIMIT).collect().await?.to_bytes();
@@ -121,6 +123,47 @@ impl Connector {
         // etcd's pages are all text. For any other server, it only matters that it answered.
         Ok(String::from_utf8(text).unwrap_or_default())
     }
+
+    async fn get(
+        &self,
+        url: &Url,
+        path: &str,
+        encoding: Encoding,
+    ) -> Result<Response<Body>, BoxError> {
+        let url = format!("{}{path}", url.as_str().trim_end_matches('/'));
+        let mut logged = Logged::begin(format!("GET {url}"));
+        let request = Request::get(url).header(ACCEPT_ENCODING, encoding.as_ref());
+        let page = self.pages.request(request.body(Empty::new())?).await;
+        let page = page.inspect_err(|error| logged.end(format_args!("{error:?}")))?;
+        logged.end(page.status());
+        Ok(page.map(Body::new))
+    }
+}
+
+/// Sends one gRPC call. Its status is in the headers of the response, or in the trailers after its last message.
+async fn call(
+    channel: transport::Channel,
+    endpoint: Url,
+    request: Request<Body>,
+) -> Result<Response<Body>, transport::Error> {
+    let method = request.uri().path().trim_start_matches("/etcdserverpb.");
+    let mut logged = Logged::begin(format!("gRPC {endpoint} {method}"));
+    let response = channel.oneshot(request).await;
+    let response = response.inspect_err(|error| logged.end(format_args!("{error:?}")))?;
+    let mut log_status = move |headers: &HeaderMap| {
+        if let Some(status) = Status::from_header_map(headers) {
+            logged.end(format!("{:?} {}", status.code(), status.message()).trim_end());
+        }
+    };
+    log_status(response.headers());
+    Ok(response.map(|body| {
+        Body::new(body.map_frame(move |frame| {
+            if let Some(trailers) = frame.trailers_ref() {
+                log_status(trailers);
+            }
+            frame
+        }))
+    }))
 }
 
 fn https(network: &Network, tls: ClientConfig, is_only: bool) -> HttpsConnector<Network> {

@@ -14,6 +14,7 @@ use tonic::codegen::http::{HeaderValue, Request};
 use super::connection_settings::{Password, Settings};
 use super::error_message;
 use crate::base::finding::Finding;
+use crate::evidence::debug_log;
 
 /// How long to wait for an endpoint's token before also trying the other endpoints.
 pub(super) const HEAD_START: Duration = Duration::from_millis(500);
@@ -46,6 +47,7 @@ impl Login {
                     "set ETCDPLAN_PASSWORD, or name the file that has it: `connect.passwordFile`",
                 ));
         };
+        debug_log::hide(&password.0);
         Ok(Some(Self { user, password, session: watch::Sender::default(), last: Mutex::default() }))
     }
 

@@ -22,6 +22,7 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Role};
 use crate::cluster::observation::{LastApply, LiveMember, Observation};
 use crate::evidence::databases::{Database, Databases};
+use crate::evidence::debug_log;
 use crate::evidence::intent::LAST_APPLY_KEY;
 use crate::evidence::links::BrokenLink;
 
@@ -74,6 +75,7 @@ impl Cluster {
         }
         answers.traffic = self.state().traffic.clone();
         let seen = interpret::observation(&answers);
+        log_dropped(&answers, seen.as_ref().ok());
         self.remember(&answers, seen.as_ref().ok());
         seen.map(|seen| Observation { observed_at, ..seen })
     }
@@ -330,6 +332,23 @@ impl Cluster {
                 last_apply: None,
             },
         }
+    }
+}
+
+/// Logs each endpoint from which the observation has taken nothing.
+fn log_dropped(answers: &Answers, seen: Option<&Observation>) {
+    let members = || seen.iter().flat_map(|seen| &seen.members);
+    for (url, answer) in &answers.clients {
+        let why = match answer {
+            Ok(_) if members().any(|member| member.endpoint.as_ref() == Some(url)) => continue,
+            Ok(answer) => format!(
+                "it is from member {:x} of cluster {}",
+                answer.from.member_id,
+                answer.cluster()
+            ),
+            Err(error) => debug_log::reason(&error.finding),
+        };
+        debug_log::note(format_args!("using no answer from {url}: {why}"));
     }
 }
 

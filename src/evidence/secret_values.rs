@@ -129,9 +129,12 @@ impl Secrets {
 
     /// Removes these secrets from a line of output. A host or a program may quote its settings.
     pub(crate) fn hide(&self, line: &Text) -> Text {
+        without(line.as_str(), self.values()).into()
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &String> {
         let all = self.members.values().chain([&self.defaults]);
-        let values = all.flat_map(|own| own.env.values().chain(own.vars.values()));
-        without(line.as_str(), values).into()
+        all.flat_map(|own| own.env.values().chain(own.vars.values()))
     }
 
     /// The topology with its secrets put back.

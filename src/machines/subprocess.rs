@@ -9,6 +9,8 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
+use crate::evidence::debug_log::Logged;
+
 /// How long a program has to end after TERM.
 const TERM_TO_KILL: Duration = Duration::from_secs(10);
 
@@ -43,18 +45,28 @@ pub(super) async fn run(
 ) -> io::Result<Option<ExitStatus>> {
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
     let command = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = without_password(command).process_group(0).spawn()?;
+    // The arguments are left out: those of a hook may be a script with a password.
+    let mut logged = Logged::begin(format!("run {}", command.as_std().get_program().display()));
+    let child = without_password(command).process_group(0).spawn();
+    let mut child = child.inspect_err(|error| logged.end(error))?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     let mut running = Running(group);
     if let Some(mut stdin) = child.stdin.take() {
         // The write fails if the program has exited. Its stderr and exit status report why.
         let _ = stdin.write_all(input.as_bytes()).await;
     }
-    let ended = timeout(limit, forward_output(&mut child, on_line)).await;
+    let mut on_line = |pipe: Pipe, line: String| {
+        if pipe == Pipe::Err {
+            logged.stderr(&line);
+        }
+        on_line(pipe, line);
+    };
+    let ended = timeout(limit, forward_output(&mut child, &mut on_line)).await;
     running.0 = None;
     if let Ok(status) = ended {
-        return status.map(Some);
+        return status.inspect(|status| logged.end(status)).map(Some);
     }
+    logged.end("timed out");
     if let Some(group) = group {
         terminate(&mut child, group).await;
     }

@@ -22,6 +22,7 @@ mod changes;
 mod commands;
 mod copies;
 mod damaged_data;
+mod debug_log;
 mod desk;
 mod divergence;
 mod doctor;

@@ -20,6 +20,7 @@ const ASKING: [usize; 2] = [1, 3];
 pub(crate) fn run() {
     export(VARIABLE, PASSWORD);
     operator::adopt();
+    the_log_lacks_the_password();
     without_a_password_sudo_never_asks();
     a_wrong_password_is_tried_once();
     the_terminal_asks_once();
@@ -83,6 +84,14 @@ pub(crate) fn assert_password_is_nowhere(hosts: &[usize]) {
 
 fn status(more: &str) -> Output {
     etcdplan(&format!("status -f {TOPOLOGY} --hosts {more}"), 0)
+}
+
+fn the_log_lacks_the_password() {
+    export("ETCDPLAN_LOG", "debug");
+    let output = status("");
+    export("ETCDPLAN_LOG", "");
+    output.mentions(&["ssh: log in to `10.77.0.11`: after"]);
+    assert!(!output.all.contains(&PASSWORD[5..]));
 }
 
 /// How many of the three hosts were seen with this configuration, and what was said.

@@ -15,6 +15,7 @@ pub(crate) fn run(layout: &Layout) {
     let writers = Writers::start();
     operator::adopt();
     a_secret_reaches_only_the_hosts();
+    the_log_lacks_a_key_that_is_read_from_a_host();
     a_dropped_setting_is_removed();
     an_edit_on_a_host_makes_a_plan_stale(layout);
     writers.verify(&[1, 2, 3]);
@@ -27,11 +28,17 @@ fn a_secret_reaches_only_the_hosts() {
     for format in ["json", "markdown", "html", "dot", "github", "gitlab"] {
         outputs.push(etcdplan(&format!("show secret.json --format {format}"), 0));
     }
+    operator::export("ETCDPLAN_LOG", "debug");
     outputs.push(etcdplan("apply secret.json --yes -v", 0));
     // Now the secret is also in what the hosts answer.
     outputs.push(etcdplan(&format!("observe -f {TOPOLOGY} --check-hosts"), 0));
     outputs.push(etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 0));
     outputs.push(plan("--sync-settings --restart all -v -o restart.json", 0));
+    operator::export("ETCDPLAN_LOG", "");
+    outputs
+        .last()
+        .unwrap()
+        .mentions(&["ssh: inspect `10.77.0.11`: after", "asked 10.77.0.11 `databases`"]);
     assert_no_changes();
     assert!(outputs.iter().all(|output| !output.all.contains(SECRET)));
 
@@ -45,6 +52,20 @@ fn a_secret_reaches_only_the_hosts() {
         // sudo logs its command line.
         assert!(!bed::run(host, "journalctl -q -t sudo; ps -eww -o args").contains(SECRET));
     }
+}
+
+fn the_log_lacks_a_key_that_is_read_from_a_host() {
+    let config = bed::folder().join("ssh/config");
+    let line = format!("status --from-host {} --ssh-config {}", bed::address(1), config.display());
+    operator::export("ETCDPLAN_LOG", "debug");
+    let output = etcdplan(&line, 0);
+    operator::export("ETCDPLAN_LOG", "");
+    output.mentions(&["for tunnels: after", "Maintenance/Status: after"]);
+    let path = output.all.split("`private_key ").nth(1).unwrap().split('`').next().unwrap();
+    // The host sends the whole file in Base64.
+    let key = bed::run(1, &format!("cat {path}; base64 {path}"));
+    assert!(key.contains("PRIVATE KEY"));
+    assert!(!key.lines().any(|line| line.len() > 20 && output.all.contains(line)));
 }
 
 /// With `policy.syncSettings`, the plan needs no ssh once `--sync-settings` has found the settings on the hosts.

@@ -8,6 +8,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
+use crate::evidence::debug_log::{self, Logged};
 use crate::machines::script::{Script, UNLIMITED, with_stderr};
 use crate::machines::ssh::login::{Login, lost_connection};
 use crate::machines::ssh::recent_answers::RecentAnswers;
@@ -34,6 +35,7 @@ pub(super) struct Call {
     limit: Duration,
     /// What is reported if the script fails. Its help gives way to that of the script.
     failed: Finding,
+    logged: Logged,
 }
 
 impl SshClient {
@@ -73,14 +75,20 @@ impl SshClient {
     ) -> Result<Call, Finding> {
         let mut slot = self.slot(host).lock_owned().await;
         let host = host.to_owned();
+        // The script may hold secrets, so the log only says what it is for.
+        let purpose = failed.message.as_str().trim_start_matches("cannot ");
+        let logged = Logged::begin(format!("ssh: {purpose}"));
         // The host may have rebooted since its last script. Every script may run twice.
         if let Some(mut shell) = slot.take()
             && shell.begin(script, BEGIN_TIMEOUT).await.is_ok()
         {
-            return Ok(Call { host, shell, slot, limit, failed });
+            return Ok(Call { host, shell, slot, limit, failed, logged });
         }
-        let shell = Box::pin(self.login.open(&host)).await?;
-        let mut call = Call { host, shell, slot, limit, failed };
+        let mut login = Logged::begin(format!("ssh: log in to `{host}`"));
+        let shell = Box::pin(self.login.open(&host)).await;
+        let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
+        login.end_with(&shell.stderr, "ok");
+        let mut call = Call { host, shell, slot, limit, failed, logged };
         match call.shell.begin(script, BEGIN_TIMEOUT).await {
             Ok(()) => Ok(call),
             Err(broken) => Err(call.explain(broken)),
@@ -114,6 +122,7 @@ impl Call {
         {
             on_line(line);
         }
+        self.logged.end_with(&self.shell.stderr, "ok");
         *self.slot = self.shell.rearm().await;
         Ok(())
     }
@@ -124,7 +133,12 @@ impl Call {
         self.finish(|line| lines.push(line)).await.map(|()| lines)
     }
 
-    fn explain(&self, broken: Broken) -> Finding {
+    fn explain(&mut self, broken: Broken) -> Finding {
+        let outcome = match &broken {
+            Broken::Ended { status, .. } => format!("exit status: {status}"),
+            other => format!("{other:?}"),
+        };
+        self.logged.end_with(&self.shell.stderr, outcome);
         let failed = self.failed.clone();
         match broken {
             Broken::Stalled(limit) => {

@@ -48,7 +48,7 @@ pub(super) struct Shell {
     output: BufReader<ChildStdout>,
     errors: ChildStderr,
     /// What has arrived on stderr since the last script began.
-    stderr: Vec<u8>,
+    pub stderr: Vec<u8>,
     /// It is random, so that no data has it.
     mark: String,
 }

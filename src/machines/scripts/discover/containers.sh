@@ -1,4 +1,5 @@
 # What Docker and podman have. Only `version_in_image` and `unpack_image` make a container, and they remove it again.
+# The errors of compose and quadlet may quote a secret, so they must not reach the log for bug reports.
 
 ask_engine() {
   locally timeout 30 "$ENGINE" "$@"
@@ -84,8 +85,8 @@ version_in_image() {
 compose_check() {
   ENGINE=docker named=$1 service=$2
   shift 2
-  docker_compose "$@" config --quiet || printf 'rejected %s\n' "$named"
-  docker_compose "$@" config "--hash=$service" | sed 's/.* /hash /'
+  docker_compose "$@" config --quiet 2>/dev/null || printf 'rejected %s\n' "$named"
+  docker_compose "$@" config "--hash=$service" 2>/dev/null | sed 's/.* /hash /'
 }
 
 # compose_accepts FILE BASE64 OPTION...: whether compose would accept the project if that file had this text.
@@ -101,7 +102,7 @@ compose_accepts() {
     esac
     set -- "$@" "$option"
   done
-  printf %s "$text" | base64 -d | docker_compose "$@" config --quiet || printf 'edit-rejected %s\n' "$named"
+  printf %s "$text" | base64 -d | docker_compose "$@" config --quiet 2>/dev/null || printf 'edit-rejected %s\n' "$named"
 }
 
 # compose_container ID IMAGE: the id of the file's image, and the files that only the container has.
@@ -119,7 +120,7 @@ is_compose_1() {
 # quadlet_check FILE UNIT: podman makes no unit of a file with an error.
 quadlet_check() {
   generator=/usr/lib/systemd/system-generators/podman-system-generator
-  [ ! -x $generator ] || $generator --dryrun | grep -qxF -- "---$2---" || printf 'no-unit %s\n' "$1"
+  [ ! -x $generator ] || $generator --dryrun 2>/dev/null | grep -qxF -- "---$2---" || printf 'no-unit %s\n' "$1"
 }
 
 # container_account UID: like `account`. The folders above a mount do not matter, and the groups are not known, so only

@@ -12,6 +12,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
 use crate::etcd::Stream;
+use crate::evidence::debug_log::Logged;
 use crate::machines::ssh::login::failure::{FailedLogin, cannot_work, is_rejected};
 use crate::machines::ssh::login::{Destination, Login, private_folder};
 use crate::machines::ssh::mux::Control;
@@ -91,6 +92,7 @@ impl Login {
             let owner = Owner::Operator { ssh_port: to.config.port(), forwards: OnceCell::new() };
             return Ok((Master { socket: socket.to_owned(), owner }, control));
         }
+        let mut logged = Logged::begin(format!("ssh: log in to `{host}` for tunnels"));
         let (mut ssh, own) = OwnMaster::spawn(&to)
             .map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?;
         let (socket, asks) = (own.folder.path().join(SOCKET), end_if_it_asks(&ssh));
@@ -107,6 +109,7 @@ impl Login {
             _ = ssh.wait() => Err(Broken::Ended { status: SSH_FAILED, stderr: last_lines(&own.log()) }),
             asks = asks => Err(asks),
         };
+        logged.end_with(&own.log(), if control.is_ok() { "ok" } else { "failed" });
         let control = control.map_err(|broken| FailedLogin {
             is_rejected: is_rejected(&broken),
             why: to.explain(broken),

@@ -7,6 +7,7 @@ use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 use crate::base::finding::Finding;
+use crate::evidence::debug_log;
 use crate::machines::Terminal;
 use crate::machines::ssh::login::failure::cannot_work;
 use crate::machines::subprocess::SUDO_PASSWORD;
@@ -93,6 +94,7 @@ async fn read(host: &str, terminal: Option<Arc<dyn Terminal>>) -> Option<Passwor
         // On another thread, so that the lock is renewed meanwhile.
         spawn_blocking(move || terminal?.ask_secret(question.into())).await.ok()??
     };
+    debug_log::hide(&text);
     (!text.is_empty()).then_some(Password(text))
 }
 

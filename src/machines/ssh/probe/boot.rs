@@ -52,7 +52,7 @@ impl Inventory<'_> {
             disabled_units: answer.all("disabled").map(str::to_owned).collect(),
             volatile_mount: get("volatile"),
             unlisted_mount: get("unlisted"),
-            mounts: answer.records("point").iter().filter_map(listed_mount).collect(),
+            mounts: answer.parse("point", listed_mount),
             other_etcds: others.map(|process| process.data_dir.clone()).collect(),
             runs_etcdplan: answer.get("boot").is_some_and(is_this_boot),
             login_from: get("from"),

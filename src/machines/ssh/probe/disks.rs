@@ -48,7 +48,7 @@ pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
         };
         Some((record.get("path")?.to_owned(), found))
     };
-    answer.records("path").iter().filter_map(read).collect()
+    answer.parse("path", read).into_iter().collect()
 }
 
 pub(super) fn listed_mount(record: &Answer) -> Option<ListedMount> {

@@ -4,7 +4,7 @@ use crate::config::{self, Key, Stored, Syntax, Values};
 use crate::evidence::hosts::{
     HostFacts, ManifestState, RunningEtcd, Supervisor, Unsupported, variables,
 };
-use crate::evidence::secret_values;
+use crate::evidence::{debug_log, secret_values};
 use crate::machines::ssh::probe::Target;
 use crate::machines::ssh::probe::find_supervisor_and_data::FoundMember;
 use crate::machines::ssh::probe::installation::Installation;
@@ -186,6 +186,11 @@ fn redact(facts: &mut HostFacts, wanted: &Values) {
             || [Key::IMAGE, Key::STARTUP_FAILURES].contains(key)
     };
     if let Some(stored) = &mut facts.stored {
+        for (key, setting) in &stored.settings {
+            if secret_values::is_secret(key.as_str(), &setting.value) {
+                debug_log::hide(&setting.value);
+            }
+        }
         stored.settings.retain(|key, _| matters(key));
         for (key, setting) in &mut stored.settings {
             setting.value = secret_values::redacted(key, &setting.value, wanted);

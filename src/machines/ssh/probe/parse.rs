@@ -77,7 +77,7 @@ pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess>
             environment: variables(record.words("environment").iter().map(String::as_str)),
         })
     };
-    answer.records("pid").iter().filter_map(process).collect()
+    answer.parse("pid", process)
 }
 
 pub(super) fn variables<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeMap<String, String> {
@@ -130,7 +130,7 @@ pub(super) fn files(answer: &Answer) -> Vec<File> {
             modified: milliseconds(modified)?,
         })
     };
-    answer.records("path").iter().filter_map(file).collect()
+    answer.parse("path", file)
 }
 
 /// The time in milliseconds since 1970. `None`: it is no date between 2001 and 2286, so it says nothing about a certificate.

@@ -103,7 +103,7 @@ impl Probed<'_> {
             let (name, path) = (record.get("name")?.to_owned(), record.get("path")?.to_owned());
             Some(Tool { name, path, version: record.get("version")?.parse().ok() })
         };
-        Ok(answer.records("name").iter().filter_map(tool).collect())
+        Ok(answer.parse("name", tool))
     }
 
     /// Copies etcd's programs out of the member's container if that runs, and else out of an image.

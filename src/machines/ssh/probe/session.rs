@@ -9,6 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use tokio::time::Instant;
 
 use crate::base::finding::Finding;
+use crate::evidence::debug_log;
 use crate::machines::script::{probe_functions, quote};
 use crate::machines::ssh::script_runner::SshClient;
 
@@ -37,6 +38,13 @@ pub(super) fn question<S: AsRef<str>>(
     [function.to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" ")
 }
 
+/// A question for the log. It lacks the values of flags and variables, and the text of a file.
+fn outline(question: &str) -> String {
+    let is_name = |word: &str| !word.contains('=') && (word.starts_with('/') || word.len() <= 48);
+    let words = shell_words::split(question).unwrap_or_default();
+    words.iter().map(|word| if is_name(word) { word } else { "…" }).collect::<Vec<_>>().join(" ")
+}
+
 impl Session<'_> {
     /// Asks all questions in one round trip.
     pub(super) async fn ask(&self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
@@ -53,7 +61,9 @@ impl Session<'_> {
             return Ok(Vec::new());
         }
         let mark = format!("-- etcdplan {} --", process::id());
-        let mut script = format!("{}\nset +eu\nexec </dev/null 2>/dev/null\n", probe_functions());
+        // Many questions are expected to fail, so only the log wants their errors.
+        let errors = if debug_log::is_on() { "" } else { " 2>/dev/null" };
+        let mut script = format!("{}\nset +eu\nexec </dev/null{errors}\n", probe_functions());
         for question in questions {
             script.extend([question, "\nprintf '\\n%s\\n' '", &mark, "'\n"]);
         }
@@ -61,6 +71,10 @@ impl Session<'_> {
             self.ssh.start(&self.host, &script, limit, self.cannot_look()).await?.lines().await?;
         lines.pop();
         let answers = lines.split(|line| *line == mark);
+        for (question, lines) in questions.iter().zip(answers.clone()) {
+            let (host, size) = (&self.host, lines.iter().map(String::len).sum::<usize>());
+            debug_log::note(format_args!("asked {host} `{}`: {size} bytes", outline(question)));
+        }
         Ok(answers.map(|lines| Answer(lines.join("\n").trim_end().to_owned())).collect())
     }
 
@@ -141,6 +155,16 @@ impl Answer {
         super::text::decode(&bytes).split_terminator('\0').map(str::to_owned).collect()
     }
 
+    /// Parses the [`records`](Self::records), and logs those that are dropped.
+    pub(super) fn parse<T>(&self, first: &str, parse: impl Fn(&Self) -> Option<T>) -> Vec<T> {
+        let dropped = |record: &Self| {
+            let name = record.get(first).unwrap_or_default();
+            debug_log::note(format_args!("dropped an incomplete answer about {first} {name}"));
+            None
+        };
+        self.records(first).iter().filter_map(|it| parse(it).or_else(|| dropped(it))).collect()
+    }
+
     /// The parts that each begin with a line of this name.
     pub(super) fn records(&self, first: &str) -> Vec<Self> {
         let mut records = Vec::<Self>::new();
@@ -153,5 +177,17 @@ impl Answer {
             }
         }
         records
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_gets_no_value_and_no_text_of_a_file() {
+        let text = BASE64_STANDARD.encode("services: { etcd: { environment: [PASS=x] } }");
+        let asked = question("compose_accepts", ["/srv/compose.yaml", &text, "--password=x"]);
+        assert_eq!(outline(&asked), "compose_accepts /srv/compose.yaml … …");
     }
 }
