@@ -166,7 +166,7 @@ fn frozen_deferred_records_are_read_and_written_into_the_cluster() {
     fs::create_dir_all(&journals).unwrap();
     let mut options = fs::OpenOptions::new();
     let deferred =
-        options.write(true).create(true).mode(0o600).open(journals.join("deferred.json"));
+        options.write(true).create_new(true).mode(0o600).open(journals.join("deferred.json"));
     deferred.unwrap().write_all(&sample).unwrap();
 
     let record = waiting["etcdplan/last-apply"]["value"].as_str().unwrap();
