@@ -4,10 +4,11 @@
 //! are written alternately, so one is always intact. Each bucket is a tree too, and a small one is stored
 //! inline in its entry (`page.go`, `bucket.go`, `db.go`).
 
+mod check;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::mem;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -23,6 +24,8 @@ pub(super) struct BoltDatabase {
     pages: u64,
     /// The page where the tree of buckets begins.
     root: u64,
+    /// The page that lists the free pages. bbolt's own tools write one.
+    free_list: Option<u64>,
     /// The transaction id. The meta page with the higher id is the current one.
     transaction: u64,
 }
@@ -97,33 +100,8 @@ impl BoltDatabase {
         let is_whole = number(0, 4) == u64::from(MAGIC)
             && number(56, 8) == sum
             && pages.checked_mul(page_size).is_some_and(|end| end <= length);
-        Ok(is_whole.then_some(Self { file, page_size, pages, root, transaction }))
-    }
-
-    /// Whether every reachable page can be read, and has the expected page id. etcd panics on one that does not.
-    ///
-    /// The trees are read level by level, and each level in the order of the file, so a disk can read ahead.
-    pub(super) fn is_whole(&self) -> bool {
-        let mut level = vec![(self.root, true)];
-        // A damaged tree may have cycles.
-        let mut left = usize::try_from(self.pages).unwrap_or(usize::MAX);
-        while !level.is_empty() {
-            left = left.saturating_sub(level.len());
-            level.sort_unstable();
-            for (number, has_buckets) in mem::take(&mut level) {
-                let page = self.page(number).filter(|page| page.number(0, 8) == Some(number));
-                let Some(page) = page else { return false };
-                if has_buckets || !page.is_leaf() {
-                    let below = page.entries().filter_map(|(_, value)| page.number(value.start, 8));
-                    let below = below.filter(|below| *below > 0);
-                    level.extend(below.map(|below| (below, has_buckets && !page.is_leaf())));
-                }
-                if level.len() > left {
-                    return false;
-                }
-            }
-        }
-        true
+        let free_list = Some(number(32, 8)).filter(|page| *page != u64::MAX);
+        Ok(is_whole.then_some(Self { file, page_size, pages, root, free_list, transaction }))
     }
 
     /// Visits each key of a bucket with its value, the last key first. Returns the size of the bucket's pages.

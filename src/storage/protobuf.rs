@@ -2,7 +2,10 @@
 
 use std::iter;
 
-use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint, uint64};
+use prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
+    uint64,
+};
 
 /// The number in a field; 0 if there is none.
 pub(super) fn number(message: &[u8], field: u32) -> u64 {
@@ -22,6 +25,17 @@ pub(super) fn part(message: &[u8], field: u32) -> &[u8] {
 /// The bytes, texts or messages in a repeated field.
 pub(super) fn parts(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
     fields(message).filter(move |(found, ..)| *found == field).map(|(.., part)| part)
+}
+
+/// Whether a message can be read to its end.
+pub(super) fn is_whole(mut message: &[u8]) -> bool {
+    while !message.is_empty() {
+        let Ok((field, kind)) = decode_key(&mut message) else { return false };
+        if skip_field(kind, field, &mut message, DecodeContext::default()).is_err() {
+            return false;
+        }
+    }
+    true
 }
 
 /// Each field as (tag, value or length, bytes). Iteration stops where the message is damaged.

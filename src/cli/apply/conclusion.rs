@@ -122,11 +122,19 @@ fn say_how_to_continue(
     let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
     if let Some(Step { action, .. }) = next {
         let (file, member) = (&plan.source.file, &action.member);
-        let recover = ["etcdplan", "recover", "-f", file, "--lost", member, "-o", "recovery.json"];
-        let recover = shell_words::join(recover);
-        console.note(format!(
-            "If etcd does not start on its data, recover without that member: `{recover}`"
-        ));
+        let recover = |flags: &[&str]| {
+            shell_words::join(
+                [&["etcdplan", "recover", "-f", file], flags, &["-o", "recovery.json"]].concat(),
+            )
+        };
+        // `--lost` is refused for a member that has its data, unless the others have a quorum.
+        console.note(if plan.goal().standing().can_lose() > 0 {
+            let recover = recover(&["--lost", member]);
+            format!("If etcd does not start on its data, recover without that member: `{recover}`")
+        } else {
+            let recover = recover(&[]);
+            format!("If etcd finds its database damaged, move `member/snap/db` to another folder. This command then uses the WAL or another member, or asks for a backup: `{recover}`")
+        });
     }
 }
 
