@@ -74,7 +74,9 @@ pub(super) fn propose(
     let mut proposal = match means {
         Means::Start(named) => stopped_members::propose(draft, &roster, remains, named)?,
         Means::Any { in_place } => match restart::quorum(&roster, |_| true) {
-            Some(members) if survey.backup.is_none() => restart::propose(draft, &roster, &members)?,
+            Some(members) if survey.backup.is_none() => {
+                restart::propose(draft, &roster, &members, |_| true)?
+            }
             _ => restore::propose(draft, &roster, serving, remains, in_place)?,
         },
     };

@@ -14,7 +14,7 @@ use etcdplan::sim::notation::{OLD, split_logs};
 use etcdplan::survey::{Backup, ListedMember, Survey};
 use etcdplan::topology::Topology;
 
-use crate::plans::steps;
+use crate::plans::{inputs, steps};
 use crate::runs::{Event, carry_out};
 use crate::world::SimulatedWorld;
 
@@ -66,6 +66,30 @@ pub(crate) fn tell(line: &str) -> String {
         can_be_interrupted(&plan);
     }
     told + &steps(&plan)
+}
+
+/// The warnings about members that `--restart` leaves down, in an outage.
+fn left_down(left: &str, names: &str) -> String {
+    let mut inputs = inputs(&split_logs(left).0, &format!("m1 m2 m3 --restart {names}"));
+    inputs.recording.evidence.remains.survey = left.parse().unwrap();
+    let plan = inputs.document();
+    assert!(plan.applyable, "{:?}", plan.findings);
+    plan.findings.iter().filter(|it| it.code == "W0483").map(ToString::to_string).collect()
+}
+
+#[test]
+fn a_member_that_was_not_named_needs_only_a_start() {
+    for (left, is_longest) in [
+        ("voters=(m1^@15 m2-@15 m3-@15)", false),
+        ("voters=(m1^@15 m2-@15 m3-@9)", false),
+        ("voters=(m1^@15 m2-@15 m3-@17/15)", true),
+    ] {
+        let told = left_down(left, "m2");
+        assert!(told.contains("does not name it") && told.ends_with("`--restart m3`"), "{told}");
+        assert_eq!(told.contains("the longest log"), is_longest, "{told}");
+        assert_eq!(left_down(left, "m2 m3"), "");
+    }
+    assert!(left_down("voters=(m1^@15 m2-@15 m3-@15x)", "m2").contains("--replace m3"));
 }
 
 /// A topology that matches the member list.

@@ -21,11 +21,12 @@ use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::warnings::who_is_left_out;
 use crate::plan::recovery::{changes, step, stop};
 
-/// Plans to start these members on their existing data.
+/// Plans to start these members on their existing data. They were chosen among those that `may_take_part`.
 pub(super) fn propose(
     draft: &mut Draft,
     roster: &Roster<'_>,
     members: &[&RosterEntry<'_>],
+    may_take_part: impl Fn(&&RosterEntry<'_>) -> bool,
 ) -> Result<Proposal, Vec<Finding>> {
     let has_part = |entry: &RosterEntry<'_>| members.iter().any(|member| member.name == entry.name);
     let stopped =
@@ -48,11 +49,12 @@ pub(super) fn propose(
         Health::Stopped if has_part(entry) => (ChangeKind::Restart, "its data still exists"),
         _ => (ChangeKind::Keep, "unchanged"),
     });
-    Ok(Proposal {
-        purpose: Purpose::Recovery,
-        steps: one_by_one(steps),
-        warnings: who_is_left_out(roster, members),
-    })
+    let lacks_only_its_name = |entry: &RosterEntry<'_>| {
+        let with_it = quorum(roster, |other| may_take_part(other) || other.name == entry.name);
+        with_it.is_some_and(|members| members.iter().any(|member| member.name == entry.name))
+    };
+    let warnings = who_is_left_out(roster, members, lacks_only_its_name);
+    Ok(Proposal { purpose: Purpose::Recovery, steps: one_by_one(steps), warnings })
 }
 
 /// The members that can run on their existing data, in start order; `None` if they would elect no leader.

@@ -59,9 +59,9 @@ pub(super) fn propose(
     named: &BTreeSet<Name>,
 ) -> Result<Proposal, Vec<Finding>> {
     let is_named = |entry: &&RosterEntry<'_>| named.contains(&entry.name);
-    let members = restart::quorum(roster, |entry| entry.runs() || is_named(entry))
-        .ok_or_else(|| too_few(roster))?;
-    let mut proposal = restart::propose(draft, roster, &members)?;
+    let may_take_part = |entry: &&RosterEntry<'_>| entry.runs() || is_named(entry);
+    let members = restart::quorum(roster, may_take_part).ok_or_else(|| too_few(roster))?;
+    let mut proposal = restart::propose(draft, roster, &members, may_take_part)?;
     permit(proposal.steps.iter().filter_map(|step| goes_too_far(step, roster)).collect())?;
 
     add_sizes(&mut draft.plan.base, roster, remains);

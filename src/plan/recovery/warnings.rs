@@ -99,7 +99,11 @@ pub(super) fn v2_keys_are_lost(
 }
 
 /// Warns about members that have data but are not started, and says what to do about each.
-pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&RosterEntry<'_>]) -> Vec<Finding> {
+pub(super) fn who_is_left_out(
+    roster: &Roster<'_>,
+    started: &[&RosterEntry<'_>],
+    lacks_only_its_name: impl Fn(&RosterEntry<'_>) -> bool,
+) -> Vec<Finding> {
     let farthest = started.iter().filter_map(|entry| Some(entry.disk?.log.end())).max();
     let finding = |entry: &RosterEntry<'_>| {
         let disk = entry.data().filter(|disk| disk.state != DiskState::PutAside)?;
@@ -113,6 +117,13 @@ pub(super) fn who_is_left_out(roster: &Roster<'_>, started: &[&RosterEntry<'_>])
             None if entry.is_lost => because("you named it with `--lost`").help(replace),
             None if entry.startable().is_none() => {
                 because("the other members look for it at its old address").help(then(""))
+            }
+            None if lacks_only_its_name(entry) => {
+                because("`--restart` does not name it")
+                    .details(is_later.then_some(
+                        "it has the longest log, whose last entries the others would drop",
+                    ))
+                    .help(format!("to start it too, add `--restart {name}`"))
             }
             None if is_later && roster.survey.is_complete(&disk.log) => because(
                 "its last entries would be dropped, and they may have been committed",
