@@ -23,7 +23,7 @@ const PATIENCE: u32 = 6;
 /// The last start that the driver has performed.
 pub(super) struct LastStarted {
     job: Job,
-    /// Absent once the member has served, or the run has gone on.
+    /// Absent once the run has gone on to its next action.
     next_probe: Option<Duration>,
     shows_life: bool,
     exits_seen: u32,
@@ -34,14 +34,26 @@ impl LastStarted {
     pub(super) fn new(job: Job, now: Duration) -> Self {
         Self { job, next_probe: Some(now + INTERVAL), shows_life: false, exits_seen: 0, exit: None }
     }
+
+    /// A member that serves is still watched: on a full disk, etcd serves until it first writes to its database.
+    fn note(&mut self, live: Option<&LiveMember>) {
+        let serves = live.is_some_and(|live| live.health == Health::Healthy);
+        self.shows_life =
+            serves || live.is_some_and(|live| live.endpoint.is_some() || live.is_heard_of());
+        self.exit.take_if(|_| serves);
+    }
+
+    fn needs_probe(&self, now: Duration) -> bool {
+        self.next_probe.is_some_and(|due| due <= now) && !self.shows_life && self.exit.is_none()
+    }
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Why the member has exited. A start that is only slow still has its process.
     pub(super) async fn detect_exit(&mut self) -> Option<Finding> {
         let start = self.history.last_start.as_ref()?;
-        if start.next_probe? > self.now() || start.shows_life || start.exit.is_some() {
-            return start.exit.clone();
+        if !start.needs_probe(self.now()) {
+            return start.next_probe.and(start.exit.clone());
         }
         let found = self.fault_of(&start.job).await.filter(|(fault, _)| !fault.runs);
         let next_probe = Some(self.now() + INTERVAL);
@@ -70,13 +82,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     pub(super) fn note_state_of_start(&mut self, is_answered: bool) {
-        let live = self.started_member().filter(|_| is_answered);
-        let serves = live.is_some_and(|live| live.health == Health::Healthy);
-        let shows_life = live.is_some_and(|live| live.endpoint.is_some() || live.is_heard_of());
-        if serves {
-            self.stop_watching_start();
-        } else if let Some(start) = &mut self.history.last_start {
-            start.shows_life = shows_life;
+        let live = self.started_member().filter(|_| is_answered).cloned();
+        if let Some(start) = &mut self.history.last_start {
+            start.note(live.as_ref());
         }
     }
 
@@ -140,4 +148,19 @@ fn explain(failure: &mut Finding, fault: Fault, start: &Job) {
         failure.help.splice(0..0, fault.repairs);
     }
     failure.details.extend(fault.evidence);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topology::MemberSpec;
+
+    #[test]
+    fn a_member_that_dies_after_it_has_served_is_probed() {
+        let mut start = LastStarted::new(Job::at_home(&MemberSpec::default()), Duration::ZERO);
+        for (health, is_probed) in [(Health::Healthy, false), (Health::Dead, true)] {
+            start.note(Some(&LiveMember { health, ..LiveMember::default() }));
+            assert_eq!(start.needs_probe(INTERVAL), is_probed);
+        }
+    }
 }
