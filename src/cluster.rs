@@ -9,5 +9,6 @@ pub mod model;
 pub mod observation;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub(crate) mod op;
+pub(crate) mod overload;
 pub mod quorum;
 pub mod survey;

@@ -12,6 +12,7 @@ mod process;
 mod retention;
 mod slow_disk;
 mod slow_links;
+mod slow_members;
 mod what_fills_the_database;
 
 use std::cmp::Reverse;
@@ -26,6 +27,7 @@ pub(crate) use load::{read_limit, read_severity};
 pub(crate) use process::unserved_connections;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
+pub(crate) use slow_members::drop_guesses_about_slow_members;
 
 /// The findings, the worst first. A cause comes before its symptoms.
 pub fn diagnose(seen: &Examination) -> Vec<Finding> {

@@ -15,6 +15,7 @@ use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, block_on, hosts, local_help, until_interrupted};
+use crate::diagnosis::drop_guesses_about_slow_members;
 use crate::diagnosis::outage::HostVerdict;
 use crate::etcd::Cluster;
 use crate::evidence::recording::Evidence;
@@ -68,8 +69,9 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         };
         if login.hosts {
             let examined = source.examine(Some(&status.live)).await?;
-            let (verdict, sites) =
+            let (mut verdict, sites) =
                 (examined.verdict(&status.evidence()), examined.evidence.sites());
+            drop_guesses_about_slow_members(&mut verdict, &status.live);
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
             status.check_advice(&examined.topology, Some(sites), &verdict.incidents);

@@ -191,8 +191,8 @@ pub enum Health {
     /// A learner that has not caught up with the leader's log, or that the leader does not reach.
     #[strum(to_string = "behind the leader's log")]
     Behind,
-    /// Running without a leader: too few voters are running, or it is cut off from them.
-    #[strum(to_string = "without a leader")]
+    /// A voter that runs, and serves no linearizable read: it has no leader, or is too slow. Its reason says which.
+    #[strum(to_string = "not serving reads")]
     Leaderless,
     /// A voter that serves reads over its outgoing connections, although its peers cannot connect to it.
     #[strum(to_string = "unreachable for its peers")]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 
 use super::endpoint_error::EndpointError;
-use super::metrics::Metrics;
+use super::metrics::{Metrics, NO_LEADER};
 use super::peer_traffic::Traffic;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::ClusterId;
@@ -48,5 +48,12 @@ pub(super) struct Answer {
 impl Answer {
     pub(super) const fn cluster(&self) -> ClusterId {
         ClusterId(self.from.cluster_id)
+    }
+
+    /// If we lack permission for `Status`, a follower's metrics only say that it has a leader, and not which.
+    pub(super) fn names_a_leader(&self) -> bool {
+        let by_page = self.metrics.as_ref().and_then(|page| page.number("etcd_server_has_leader"));
+        (self.status.leader != 0 || by_page == Some(1))
+            && !self.status.errors.iter().any(|error| error.contains(NO_LEADER))
     }
 }

@@ -192,7 +192,7 @@ impl Cluster {
             name: member.into(),
             host: member.peer_urls.first_host().into(),
             leader: live.leads(member),
-            leaderless: member.health == Health::Leaderless,
+            leaderless: member.health == Health::Leaderless && !member.is_too_slow(),
             contact,
             peer_tls: member.peer_urls.iter().any(|url| url.scheme() == Some(Scheme::Https)),
             settings: settings::tuning(

@@ -92,7 +92,7 @@ struct Planner<'a> {
 impl Planner<'_> {
     fn steps(&self) -> Result<Vec<Step>, Finding> {
         let mut cluster = self.plan.first_stage();
-        if let Some(lost) = cluster.lost_quorum() {
+        if let Some(lost) = self.plan.base.overload().or_else(|| cluster.lost_quorum()) {
             return Err(lost);
         }
         let leader = cluster.leader.clone().unwrap_or_default();

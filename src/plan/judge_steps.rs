@@ -24,6 +24,7 @@ impl Document {
             untried_installs: untried.map(|member| self.name(member)).collect(),
             names: live.members.iter().map(|member| (member.id, self.name(member))).collect(),
             trust: self.trust_now(&seen.evidence.data, &live),
+            overload: live.overload(),
             broken_links: self.named_links(&seen.evidence, &seen.live),
             certificates: seen.evidence.certificates.clone(),
             features: seen.evidence.features,

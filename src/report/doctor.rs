@@ -249,6 +249,9 @@ impl Checkup {
         match healthy.checked_sub(standing.quorum()) {
             Some(0) if healthy == voters => " The cluster has no voter to spare.".to_owned(),
             _ if healthy == voters => String::new(),
+            None if self.findings.iter().any(|it| it.code == code::OVERLOADED) => {
+                format!(" {serve} in time.")
+            }
             None => format!(" There is no quorum: {serve}."),
             Some(0) => format!(" {serve}, and one more failure stops the cluster."),
             Some(_) => format!(" {serve}."),

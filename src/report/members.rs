@@ -80,6 +80,8 @@ pub(super) fn state(live: &Observation, member: &LiveMember) -> Cell {
 pub(super) fn condition(member: &LiveMember) -> String {
     match member.health {
         Health::Unknown if member.connected => "not answering".to_owned(),
+        Health::Leaderless if member.is_too_slow() => "too slow to serve reads".to_owned(),
+        Health::Leaderless => "without a leader".to_owned(),
         health => health.to_string(),
     }
 }

@@ -61,6 +61,9 @@ pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     if !plan.applyable || !plan.steps.is_empty() || standing.has_quorum() || plan.base.serves() {
         return None;
     }
+    if plan.base.overload().is_some() {
+        return Some("The cluster is too slow: too few voters serve reads in time.");
+    }
     // A voter that cannot be reached from here may serve all the same.
     let may_serve =
         plan.base.voters().filter(|it| it.health.may_run() && it.health != Health::Leaderless);

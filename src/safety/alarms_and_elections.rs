@@ -15,8 +15,9 @@ pub fn troubles(live: &Observation) -> Vec<Finding> {
         live.disturbances.keys().filter_map(|what| live.disturbance(*what)).collect();
     let cluster = ClusterModel::observed(live, u64::MAX, |member| member.id.to_string().into());
     // Do not report an election twice.
-    let lost = cluster
-        .lost_quorum()
+    let lost = live
+        .overload()
+        .or_else(|| cluster.lost_quorum())
         .filter(|lost| troubles.iter().all(|trouble| trouble.code != lost.code));
     troubles.splice(0..0, lost);
     troubles

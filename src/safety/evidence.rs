@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
@@ -21,6 +22,8 @@ pub(crate) struct NamedEvidence {
     /// What the plan calls each member of that observation.
     pub names: BTreeMap<MemberId, Name>,
     pub trust: Trust,
+    /// Why too few voters are healthy, if they are only too slow. The model takes them for voters without a leader.
+    pub overload: Option<Finding>,
     /// The pairs of followers that cannot reach each other.
     pub broken_links: Vec<[Name; 2]>,
     pub certificates: Certificates,

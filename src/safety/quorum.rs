@@ -40,7 +40,8 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
         | Op::Backup { .. } => false,
     };
     when(needs_quorum)?;
-    case.cluster.lost_quorum()
+    let lost = case.cluster.lost_quorum()?;
+    Some(case.evidence.overload.clone().unwrap_or(lost))
 }
 
 /// etcd also refuses to remove the last voter, because no cluster would be left.

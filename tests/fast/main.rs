@@ -38,6 +38,7 @@ mod manual;
 mod new_clusters;
 mod oracle;
 mod outages;
+mod overload;
 mod packed;
 mod parsers;
 mod past_runs;

@@ -68,8 +68,11 @@ impl ClusterView<'_> {
         // Some members learn of a new leader before others do.
         let is_leaderless = seen.voters().any(|voter| voter.health == Health::Leaderless);
         let is_led = seen.leader.is_some() && (seen.standing().has_quorum() || !is_leaderless);
+        // Without a backlog, the reads may have failed because an election began after the members had named their leader.
+        let is_overloaded = seen.overload().is_some()
+            && seen.voters().any(|voter| voter.is_too_slow() && self.backlog(voter.id) > 0);
         let voters = standing.voters;
-        (!is_led && standing.has_quorum())
+        (!is_led && !is_overloaded && standing.has_quorum())
             .then(|| format!("{answering} of {voters} voters answer, without a common leader"))
     }
 

@@ -11,8 +11,10 @@ use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::learner_in_sync::etcd_would_promote;
 use crate::cluster::member::{Health, MemberId};
+use crate::cluster::overload::HAS_LEADER;
+use crate::cluster::quorum::Standing;
 use crate::etcd::endpoint_error::{EndpointError, Presence};
-use crate::etcd::metrics::{Metrics, NO_LEADER};
+use crate::etcd::metrics::Metrics;
 use crate::etcd::peer_traffic::{Flow, SILENCE};
 
 impl ClusterView<'_> {
@@ -162,7 +164,11 @@ impl ClusterView<'_> {
                 self.why_apart(listed)
             }
             Health::Leaderless if self.is_apart_from_leader(listed) => self.why_apart(listed),
-            Health::Leaderless if self.leader.is_some() => self.why_no_read(listed),
+            Health::Leaderless if self.has_leader(listed) => self.why_no_read(listed),
+            Health::Leaderless if self.leader.is_some() => {
+                let guess = "it may be cut off by the network, or its disk may hang";
+                format!("it has lost contact with the leader: {guess}{}", self.disk_stall(listed))
+            }
             Health::Leaderless => "it answers, but has no leader".into(),
             Health::Behind if !self.is_connected(listed) => {
                 "no other member is connected to it".into()
@@ -211,27 +217,37 @@ impl ClusterView<'_> {
         self.is_connected(member) && self.pages().any(|page| page.has_sent_snapshot(id))
     }
 
-    /// Why a voter serves no read although the cluster has a leader.
-    fn why_no_read(&self, listed: &PbMember) -> String {
-        let answer = self.by_member.get(&MemberId(listed.id));
-        let status = answer.map(|answer| &answer.status);
-        let unapplied =
-            status.map_or(0, |status| status.raft_index.saturating_sub(status.raft_applied_index));
-        let has_no_leader = status
-            .is_some_and(|status| status.errors.iter().any(|error| error.contains(NO_LEADER)));
-        let (seen, guess) = if has_no_leader {
-            (
-                "it has lost contact with the leader".to_owned(),
-                "it may be cut off by the network, or its disk may hang",
-            )
-        } else if unapplied > 0 {
-            let seen = format!("it has received {unapplied} entries that it has not applied");
-            (seen, "its disk is slow, or it is defragmenting")
-        } else {
-            let seen = "it follows the leader, but served no read in time".to_owned();
-            (seen, "a disk, a CPU or the network may be slow")
+    /// A member goes on naming its leader for an election timeout after it was cut off. So its word counts only if others
+    /// confirm it, or if it has committed entries still to apply.
+    fn has_leader(&self, listed: &PbMember) -> bool {
+        let names_one = |member: &&PbMember| {
+            self.by_member.get(&MemberId(member.id)).is_some_and(|answer| answer.names_a_leader())
         };
-        let stall = answer.and_then(|answer| answer.metrics.as_ref()?.disk_stall());
-        format!("{seen}: {guess}{}", stall.map(|stall| format!("; {stall}")).unwrap_or_default())
+        let voters = self.listed.iter().copied().filter(|member| !member.is_learner);
+        let led =
+            Standing { voters: voters.clone().count(), healthy: voters.filter(names_one).count() };
+        let is_confirmed = self.leader.is_some() || led.has_quorum();
+        names_one(&listed) && (is_confirmed || self.backlog(MemberId(listed.id)) > 0)
+    }
+
+    /// How many committed entries a member has not applied.
+    pub(super) fn backlog(&self, id: MemberId) -> u64 {
+        let status = self.by_member.get(&id).map(|answer| &answer.status);
+        status.map_or(0, |status| status.raft_index.saturating_sub(status.raft_applied_index))
+    }
+
+    fn why_no_read(&self, listed: &PbMember) -> String {
+        let why = match self.backlog(MemberId(listed.id)) {
+            0 => "but served no read in time: a disk, a CPU or the network may be slow".to_owned(),
+            count => format!(
+                "and a backlog of {count} entries: it is overloaded, its disk is slow, or it is defragmenting"
+            ),
+        };
+        format!("{HAS_LEADER}, {why}{}", self.disk_stall(listed))
+    }
+
+    fn disk_stall(&self, listed: &PbMember) -> String {
+        let stall = self.page(MemberId(listed.id)).and_then(Metrics::disk_stall);
+        stall.map(|stall| format!("; {stall}")).unwrap_or_default()
     }
 }

@@ -236,6 +236,18 @@ fn who_is_healthy() {
 }
 
 #[test]
+fn a_member_with_a_backlog_has_a_leader() {
+    let mut answers = healthy();
+    each(&mut answers, |answer| answer.reads = false);
+    assert_eq!(summary(&answers), "voters=(m1^ m2^ m3^) disturbances=(election)");
+    each(&mut answers, |answer| answer.status.raft_applied_index = 10);
+    assert_eq!(summary(&answers), "voters=(m1^ m2^ m3^)");
+    assert!(observation(&answers).unwrap().members.iter().all(LiveMember::is_too_slow));
+    each(&mut answers, leaderless);
+    assert_eq!(observation(&answers).unwrap().overload(), None);
+}
+
+#[test]
 fn a_broken_link_is_named() {
     let reason = |answers: &Answers, id| {
         let seen = observation(answers).unwrap();

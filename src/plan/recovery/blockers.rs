@@ -61,6 +61,11 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
             finding.detail(format!("its peer URL is not in the file: `{}`", member.peer_urls));
         return how_to_restore_beside(roster, member, finding).into();
     }
+    if let Some(overload) = live.overload() {
+        return overload
+            .help("to recover all the same: stop the members, and run this again")
+            .into();
+    }
     let Some(evidence) = live.disturbances.get(&Disturbance::Election) else { return Vec::new() };
     Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is going on, so there may be a quorum")
         .detail(evidence.as_str())

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use strum::{Display, EnumIter};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
@@ -136,7 +136,7 @@ impl Status {
 
     /// The findings that neither the standing nor a member's health expresses.
     pub(super) fn disturbances(&self) -> impl Iterator<Item = &Finding> {
-        const ABOUT_HEALTH: [&str; 4] = ["E0301", "E0303", "E0481", "W0305"];
+        const ABOUT_HEALTH: [&str; 5] = ["E0301", "E0303", "E0481", "W0305", code::OVERLOADED];
         self.findings.iter().filter(|finding| !ABOUT_HEALTH.contains(&&*finding.code))
     }
 }

@@ -1,0 +1,42 @@
+//! Voters that have a leader, and are too slow to serve a read.
+//!
+//! The released [`Health`] has no value for them, so they count as `Leaderless`, and their reason tells them apart.
+
+use crate::base::finding::{Finding, code};
+use crate::cluster::member::Health;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
+
+/// How the reason of such a voter begins.
+pub(crate) const HAS_LEADER: &str = "it has a leader";
+
+impl LiveMember {
+    pub(crate) fn is_too_slow(&self) -> bool {
+        self.health == Health::Leaderless
+            && self.reason.as_ref().is_some_and(|reason| reason.as_str().starts_with(HAS_LEADER))
+    }
+}
+
+impl Observation {
+    /// Why too few voters are healthy, if enough of them run and only their speed is at fault.
+    pub(crate) fn overload(&self) -> Option<Finding> {
+        let standing = self.standing();
+        let slow: Vec<_> = self.voters().filter(|voter| voter.is_too_slow()).collect();
+        let others = self.voters().filter(|it| it.health == Health::Unknown && it.is_heard_of());
+        let running =
+            Standing { healthy: standing.healthy + slow.len() + others.count(), ..standing };
+        if slow.is_empty() || standing.has_quorum() || !running.has_quorum() {
+            return None;
+        }
+        let message = "too few voters serve reads in time, although the cluster has a leader";
+        let finding = Finding::not_yet(code::OVERLOADED, message).detail(standing);
+        Some(match slow.iter().filter_map(|voter| voter.lag).max().filter(|lag| *lag > 0) {
+            Some(lag) => finding
+                .detail(format!("the longest backlog has {lag} entries that are not applied yet"))
+                .help("reduce the load of the clients, and wait until the members have caught up"),
+            None => {
+                finding.help("look for a slow disk or a lack of CPU: `etcdplan doctor -f FILE`")
+            }
+        })
+    }
+}
