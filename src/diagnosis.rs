@@ -6,7 +6,10 @@
 mod cpu;
 mod differing_settings;
 mod elections;
+mod growing_wal;
 mod load;
+mod members_and_file;
+mod open_access;
 pub(crate) mod outage;
 mod process;
 mod retention;
@@ -23,7 +26,9 @@ use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 
+pub use growing_wal::large_wal;
 pub(crate) use load::{read_limit, read_severity};
+pub use members_and_file::members_differ;
 pub(crate) use process::unserved_connections;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
@@ -40,6 +45,7 @@ pub fn diagnose(seen: &Examination) -> Vec<Finding> {
     findings.extend(load::findings(seen));
     findings.extend(what_fills_the_database::findings(seen));
     findings.extend(missing_metrics(seen));
+    findings.extend(open_access::open_to_everybody(seen));
     findings.sort_by_key(|finding| Reverse(finding.severity));
     findings
 }

@@ -47,6 +47,7 @@ pub(crate) use keyspace::{count_keys, read_keyspace};
 pub(crate) use salvage::{Replay, cause_of_failure};
 pub(crate) use scratch::{PrivateFolder, unlinked_file};
 pub(crate) use unpacked_backup::UnpackedBackup;
+pub(crate) use wal::{first_index, segments};
 
 /// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no
 /// data. `wal_dir` is etcd's `--wal-dir`, if set.

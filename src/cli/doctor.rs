@@ -18,7 +18,7 @@ use crate::cli::progress::{BAR, bar};
 use crate::cli::{Exit, block_on, local_help};
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
-use crate::diagnosis::{drop_guesses_about_slow_members, unserved_connections};
+use crate::diagnosis::{drop_guesses_about_slow_members, large_wal, unserved_connections};
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
 use crate::evidence::keyspace::Keyspace;
@@ -74,7 +74,10 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
         (Err(why), Some(source)) if why.iter().all(hosts::may_be_outage) => {
             console.redraw("Reading the hosts");
             let examined = source.examine(None).await?;
-            let (verdict, evidence) = (examined.verdict(&Evidence::default()), examined.evidence);
+            let (mut verdict, evidence) =
+                (examined.verdict(&Evidence::default()), examined.evidence);
+            let file = Some(&examined.topology);
+            verdict.risks.extend(large_wal(&evidence, &Examination::default(), file));
             let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
             if !is_seen || !verdict.has_a_cause {
                 return Err(why);
@@ -154,6 +157,7 @@ async fn measure(
         return Ok(checkup);
     };
     drop_guesses_about_slow_members(&mut verdict, &live);
+    verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
     // A script that has never asked for the hosts keeps its exit code while all members serve.
     for risk in verdict.risks.iter_mut().filter(|_| !args.login.hosts) {
         risk.severity = Severity::Warning;

@@ -1,5 +1,6 @@
 //! Measures the members for `doctor`: their metrics during a window, the time of reads, and some settings.
 
+mod anonymous_read;
 mod http;
 mod pages;
 mod settings;
@@ -195,6 +196,7 @@ impl Cluster {
             leaderless: member.health == Health::Leaderless && !member.is_too_slow(),
             contact,
             peer_tls: member.peer_urls.iter().any(|url| url.scheme() == Some(Scheme::Https)),
+            open_url: Box::pin(self.open_url(member)).await,
             settings: settings::tuning(
                 &arguments.unwrap_or_default(),
                 &target.variables,

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::base::text::Text;
+use crate::base::url::Url;
 use crate::cluster::member::MemberId;
 use crate::evidence::histogram::Histogram;
 use crate::evidence::keyspace::Keyspace;
@@ -65,6 +66,9 @@ pub(crate) struct ExaminedMember {
     pub contact: Contact,
     #[serde(default, rename = "peerTLS")]
     pub peer_tls: bool,
+    /// Where it has served a read without a client certificate and a user.
+    #[serde(default, rename = "openURL", skip_serializing_if = "Option::is_none")]
+    pub open_url: Option<Url>,
     pub settings: Tuning,
     pub database: Option<DatabaseState>,
     pub speed: Option<Speed>,

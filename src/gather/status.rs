@@ -8,6 +8,7 @@ use crate::backend::Etcd;
 use crate::backend::keys::{installs, last_apply};
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
+use crate::diagnosis::members_differ;
 use crate::gather::look::look;
 use crate::report::Status;
 use crate::topology::Topology;
@@ -54,6 +55,7 @@ pub(crate) async fn assess(
     status.warnings.extend(record.err().and_then(|unread| unread.warning()));
     // Most clusters have no hook `install`, so only a plan with that hook warns of records that cannot be read.
     status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));
+    status.warnings.extend(file.and_then(|file| members_differ(file, live)));
     status.with_certificates(certificates)
 }
 

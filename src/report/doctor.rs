@@ -89,7 +89,10 @@ impl Checkup {
         let bugs_of = |version| known_bugs_of(version, live.standing().voters);
         let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
             versions.into_iter().filter_map(bugs_of).partition(needs_action);
-        findings.extend(urgent_bugs.into_iter().chain(status.warnings.iter().map(as_error)));
+        let (notes, warnings): (Vec<_>, Vec<_>) =
+            status.warnings.iter().partition(|it| it.code == code::OTHER_MEMBERS);
+        findings.extend(urgent_bugs.into_iter().chain(warnings.into_iter().map(as_error)));
+        findings.extend(notes.into_iter().cloned());
         let mut judged = seen.clone();
         judged.members.retain(|member| !explained.contains(&member.id));
         findings.extend(diagnose(&judged).into_iter().chain(bugs).chain(unfinished_apply(live)));

@@ -209,7 +209,7 @@ fn fill(segment: &mut impl Read, buffer: &mut [u8]) -> io::Result<bool> {
 }
 
 /// The segments of a log, in order. Their names are fixed-width numbers, so they sort correctly.
-fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut segments = entries(dir)?;
     segments.retain(|path| path.extension().is_some_and(|ending| ending == "wal"));
     segments.sort();
@@ -217,7 +217,7 @@ fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// The index at which a segment begins, from its name: `SEQUENCE-INDEX.wal`.
-fn first_index(segment: &Path) -> u64 {
+pub(crate) fn first_index(segment: &Path) -> u64 {
     let name = segment.file_stem().and_then(|name| name.to_str()?.split_once('-'));
     name.and_then(|(_, index)| u64::from_str_radix(index, 16).ok()).unwrap_or_default()
 }

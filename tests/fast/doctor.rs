@@ -2,13 +2,14 @@
 
 mod grounds;
 mod process;
+mod wal;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 
 use etcdplan::finding::{Finding, Severity};
-use etcdplan::internal::{checkup_page, checkup_text, diagnose};
+use etcdplan::internal::{checkup_page, checkup_text, diagnose, members_differ};
 use serde_json::{Value, json};
 
 fn recorded(name: &str) -> Value {
@@ -195,4 +196,20 @@ fn a_name_that_two_members_have_is_noted() {
     assert!(verdicts(measured.clone()).concat().contains("are all named"));
     measured["members"][1]["name"] = "other".into();
     assert!(!verdicts(measured).concat().contains("are all named"));
+}
+
+#[test]
+fn members_that_differ_from_the_file_take_one_line() {
+    let told = |live: &str, file: &str| {
+        let finding = members_differ(&file.parse().unwrap(), &live.parse().unwrap());
+        finding.map(|it| it.to_string().replace("W0742: the members differ from the file: ", ""))
+    };
+    assert_eq!(told("voters=(m1* m2 m3!) learners=(m4?)", "m1 m2 m3 m4/learner"), None);
+    for (file, difference) in [
+        ("m1 m2/learner m4", "m3 is not in the file, m4 is not a member"),
+        ("m1 m2 m3", "m2 is a learner"),
+        ("m1 m2/learner m3:2390", "m3 has other peer URLs"),
+    ] {
+        assert_eq!(told("voters=(m1* m3) learners=(m2)", file).unwrap(), difference);
+    }
 }

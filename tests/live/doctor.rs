@@ -212,3 +212,37 @@ fn metrics_are_read_where_the_file_says() {
         assert!(member["speed"]["uptimeSeconds"].is_u64(), "{seen}");
     }
 }
+
+#[test]
+fn a_cluster_is_open_unless_it_asks_for_a_user_or_a_certificate() {
+    let is_open = |servers: &Servers, flags: &str| {
+        let seen = doctor(servers, &format!("--window 1s --no-keys {flags}"));
+        seen["warnings"].to_string().contains("W0741")
+    };
+    let program = Program::all().pop().unwrap();
+    let mut servers = Servers::start(&program, 1, None, &[]);
+    assert!(is_open(&servers, "") && is_open(&servers, "--user root"));
+    servers.enable_users();
+    assert!(!is_open(&servers, "--user root"));
+    for (tls, expected) in [(Tls::SERVER, true), (Tls::MUTUAL, false)] {
+        let servers = Servers::start(&program, 1, Some(tls), &[]);
+        let flags = "--cacert ca.crt --cert client.crt --key client.key";
+        assert_eq!(is_open(&servers, flags), expected);
+    }
+}
+
+#[test]
+fn members_that_differ_from_the_file_are_only_a_note() {
+    let servers = Servers::start(&Program::all()[0], 1, None, &[]);
+    let (peer, client) = (servers.peer_url(1), servers.client_url(1));
+    let file = format!(
+        "apiVersion: etcdplan/v1\ncluster: {{ name: t }}\n\
+         members: [{{ name: other, peerURLs: ['{peer}'], clientURLs: ['{client}'] }}]\n"
+    );
+    fs::write(servers.file("t.yaml"), file).unwrap();
+    let line = "the members differ from the file: other is named m1";
+    let (code, status) = run(&servers, "status -f t.yaml");
+    assert!(code == 0 && status.contains(line), "{status}");
+    let seen = doctor(&servers, "-f t.yaml --window 1s --no-keys");
+    assert!(messages(&seen["warnings"]).contains(&line), "{seen}");
+}

@@ -74,6 +74,8 @@ pub(crate) const NOT_BACK: &str = "E0565";
 pub(crate) const NO_SPARE_VOTER: &str = "W0301";
 /// The last apply has not finished.
 pub(crate) const UNFINISHED_APPLY: &str = "W0420";
+/// The members differ from the file.
+pub(crate) const OTHER_MEMBERS: &str = "W0742";
 /// The cluster has a leader, but too few voters serve reads in time.
 pub(crate) const OVERLOADED: &str = "W0743";
 /// A file cannot be read as a saved plan.

@@ -56,6 +56,9 @@ pub(crate) struct Readiness {
     /// How much of the data is in a separate WAL directory.
     #[serde(rename = "walKiB", skip_serializing_if = "is_default")]
     pub wal_kib: u64,
+    /// The index of the first entry in each file of the WAL, in order.
+    #[serde(skip_serializing_if = "is_default")]
+    pub wal_files: Vec<u64>,
     /// The file system of each path that a step may write to.
     #[serde(skip_serializing_if = "is_default")]
     pub file_systems: BTreeMap<String, FileSystem>,

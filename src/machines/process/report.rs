@@ -55,6 +55,8 @@ impl ProcessDriver {
             ..HostFacts::default()
         };
         facts.readiness.free_kib = free_bytes(facts.data.path.as_ref()).map(|bytes| bytes >> 10);
+        let wal = storage::segments(&Path::new(&path).join("member/wal")).unwrap_or_default();
+        facts.readiness.wal_files = wal.iter().map(|file| storage::first_index(file)).collect();
         let site = Site {
             host: job.place().host.clone(),
             entry: job.entry.as_ref().map(|entry| entry.name.clone()),

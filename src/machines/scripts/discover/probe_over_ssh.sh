@@ -157,6 +157,7 @@ links() {
 space() {
   [ ! -e "$1/member" ] || du -H -s -k "$1/member" ${2:+"$2"} | sed '2{h; s/^/wal /p; g}; s/^/du /'
   [ ! -e "$1/member.partial" ] || du -s -k "$1/member.partial" | sed 's/^/du /'
+  for file in "${2:-$1/member/wal}"/*.wal; do [ ! -e "$file" ] || printf 'segment %s\n' "${file##*/}"; done
   for folder in "${1%/}" ${2:+"${2%/}"}; do
     [ -e "${folder%/*}/" ] || [ "${folder%/*}" = "${1%/}" ] || printf 'missing %s\n' "${folder%/*}"
   done

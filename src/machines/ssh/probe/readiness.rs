@@ -17,6 +17,7 @@ use crate::machines::ssh::probe::session::{Answer, question};
 use crate::machines::ssh::probe::target::Target;
 use crate::machines::ssh::probe::{boot, key_pair, parse};
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
+use crate::storage::first_index;
 
 /// The questions of this round.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -119,6 +120,7 @@ impl Inventory<'_> {
             lacks_account: account.get("missing").is_some(),
             used_kib: kib("du"),
             wal_kib: kib("wal"),
+            wal_files: space.all("segment").map(|name| first_index(name.as_ref())).collect(),
             free_kib: file_systems.get(&facts.data.path).and_then(|disk| disk.free_kib),
             file_systems,
             foreign_file: space.get("foreign").map(str::to_owned),

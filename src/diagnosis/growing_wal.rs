@@ -1,0 +1,116 @@
+//! Whether the WAL takes far more space than the data.
+//!
+//! etcd deletes a WAL file only once a raft snapshot has passed it, and writes that snapshot after a number of entries,
+//! whatever their size (`purgeFile` and `shouldSnapshotToDisk` in `server.go`). With large values, the disk fills first.
+
+use super::outage::HostEvidence;
+use super::{finding, listed};
+use crate::base::amount::Size;
+use crate::base::finding::Finding;
+use crate::base::version::Version;
+use crate::config::Key;
+use crate::evidence::examination::Examination;
+use crate::evidence::hosts::{Site, variables};
+use crate::topology::Topology;
+
+/// etcd begins a new file at this size (`SegmentSizeBytes` in `wal.go`).
+const FILE_BYTES: u64 = 64_000_000;
+
+/// The default of `--max-wals`.
+const KEPT_FILES: u64 = 5;
+
+/// On a disk with room, a WAL up to this many times the size of the database is usual.
+const USUAL_RATIO: u64 = 10;
+
+const COUNT: &str = "ETCD_SNAPSHOT_COUNT";
+
+struct LargeWal {
+    name: String,
+    bytes: u64,
+    /// Whether it takes more than its disk has left.
+    lacks_room: bool,
+    evidence: String,
+    /// A snapshot count with which the WAL stays small, unless the member already has one.
+    better_count: Option<u64>,
+    keeps_more_files: bool,
+}
+
+/// A note, or a problem if a disk could not take as much again.
+pub fn large_wal(
+    evidence: &HostEvidence,
+    seen: &Examination,
+    file: Option<&Topology>,
+) -> Option<Finding> {
+    let (sites, live) = (evidence.sites().0, evidence.live.as_ref());
+    let version = live.and_then(|live| live.version);
+    let all: Vec<_> =
+        sites.iter().filter_map(|site| LargeWal::find(site, version, seen, file)).collect();
+    let size = Size(all.iter().map(|wal| wal.bytes).max()?);
+    let count = all.iter().filter_map(|wal| wal.better_count).min();
+    let cause = if count.is_some() { "the snapshot count" } else { "`--max-wals`" };
+    let names = listed(all.iter().map(|wal| &wal.name));
+    let message = format!("the WAL takes {size} on {names}, because of {cause}");
+    let count = count.map(|count| format!("`{COUNT}: \"{count}\"`"));
+    let files = all.iter().any(|wal| wal.keeps_more_files);
+    let files = files.then(|| format!("`ETCD_MAX_WALS: \"{KEPT_FILES}\"`"));
+    let settings = listed(count.into_iter().chain(files));
+    let voters = live.map_or(sites.len(), |live| live.standing().voters);
+    let outage = if voters <= 2 { " --allow-outage" } else { "" };
+    finding(all.iter().any(|wal| wal.lacks_room), "W0740", message)
+        .details(all.iter().map(|wal| &wal.evidence))
+        .detail("etcd keeps every write since its last raft snapshot, and at least `--max-wals` files; never delete one manually")
+        .help(format!("to let etcd delete the old files, write {settings} into `host.env`: `etcdplan apply -f FILE --restart all{outage}`"))
+        .into()
+}
+
+impl LargeWal {
+    fn find(
+        site: &Site,
+        version: Option<Version>,
+        seen: &Examination,
+        file: Option<&Topology>,
+    ) -> Option<Self> {
+        let facts = site.facts().ok()?;
+        let (starts, member) =
+            (&facts.readiness.wal_files, site.member_id.and_then(|id| seen.member(id)));
+        // etcd deletes files every 30 s, so a busy member often has one more than it keeps.
+        let files = u64::try_from(starts.len()).ok().filter(|files| *files > KEPT_FILES + 1)?;
+        let bytes = files * FILE_BYTES;
+        let own_disk =
+            facts.data.wal_dir.as_ref().and_then(|it| facts.readiness.file_systems.get(it));
+        let free =
+            own_disk.map_or(facts.readiness.free_kib, |disk| disk.free_kib).map(|kib| kib << 10);
+        let lacks_room = free.is_some_and(|free| free < bytes);
+        let database = member.and_then(|member| member.database).map(|it| it.file_bytes);
+        (lacks_room || bytes / USUAL_RATIO > database?).then_some(())?;
+
+        let entry = file.zip(site.entry.as_ref()).and_then(|(file, name)| file.member(name));
+        let settings =
+            facts.running().cloned().or_else(|| facts.settings()).or(entry.map(variables));
+        let setting = |name| settings.as_ref()?.get(&Key::named(name))?.parse::<u64>().ok();
+        let of_flag = member.and_then(|it| it.settings.shared.get(COUNT)?.as_str().parse().ok());
+        let is_recent = version.or(facts.readiness.version) >= Some(Version::new(3, 6, 0));
+        let default = if is_recent { 10_000 } else { 100_000 };
+        let count = of_flag.or(setting(COUNT)).filter(|count| *count > 0).unwrap_or(default);
+        // The entries of the two newest full files, rounded down. A start then finds a snapshot overdue.
+        let entries = starts.last()?.checked_sub(*starts.iter().nth_back(2)?)?;
+        let fitting = entries - entries % 10_u64.pow(entries.checked_ilog10()?);
+        // If snapshots have passed most of the files, something else keeps them.
+        let awaits_snapshot = starts.last()?.saturating_sub(*starts.first()?) / 2 <= count;
+        let better_count = (awaits_snapshot && fitting < count).then_some(fitting);
+        let keeps_more_files =
+            setting("ETCD_MAX_WALS").is_some_and(|it| it == 0 || it > KEPT_FILES);
+        (better_count.is_some() || keeps_more_files).then_some(())?;
+
+        let name = member.map(ToString::to_string).or(site.entry.as_deref().map(str::to_owned));
+        let name = name.unwrap_or_else(|| site.host.clone());
+        let figures = [
+            Some(format!("{name} has {files} WAL files")),
+            database.map(|bytes| format!("a database of {}", Size(bytes))),
+            free.map(|bytes| format!("{} free", Size(bytes))),
+            Some(format!("a `--snapshot-count` of {count}")),
+        ];
+        let evidence = listed(figures.into_iter().flatten());
+        Some(Self { name, bytes, lacks_room, evidence, better_count, keeps_more_files })
+    }
+}
