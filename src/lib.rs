@@ -102,6 +102,7 @@
 //! | | Which voter leads next? | `safety/next_leader.rs` |
 //! | | When are hashes compared, and data copied ahead? | `plan/preparation.rs` |
 //! | | When is a member that does not answer dead? | `etcd/interpret/member_health.rs`, `etcd/peer_traffic.rs` |
+//! | | Is a member without a leader, or only too slow? | `etcd/interpret/member_health.rs`, `cluster/overload.rs` |
 //! | | When is a member given another health than it has? | `plan/assumed_health.rs` |
 //! | | What does a `changeID` cover? | `plan/change_id.rs`; `apply/expected_change_id.rs` checks it |
 //! | | Which members restart for their settings? | `plan/host_settings/sync.rs`, `plan/host_settings/recorded.rs` |
