@@ -88,7 +88,7 @@ impl Machines {
             findings.extend(emptiness::of_disks(plan, &self.inspect_disks(&plan.topology).await));
         }
         // Check only dead members: a running member evidently has its data.
-        let dead = jobs.iter().filter(|job| job.targets_dead_member());
+        let dead = jobs.iter().filter(|job| job.targets_dead_member() && !plan.moves_data_of(job));
         let data = join_all(dead.map(|job| self.check_data(job))).await;
         // That check includes the installed version, so it waits for the hook `install`.
         let installed = jobs.iter().filter(|job| !plan.awaits_install(job));

@@ -12,6 +12,7 @@ use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::host_settings::recorded;
 use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::progress::interrupted_move;
 use crate::plan::progress::interrupted_or_new_plan::{self, Resumption};
 use crate::plan::purpose::Purpose;
 use crate::plan::recovery::{Means, stopped_members};
@@ -41,6 +42,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     if seen.evidence.hosts.is_none() {
         draft.warn(less_tls::in_file(&draft, &seen.evidence.settings));
     }
+    interrupted_move::offer_to_continue(&mut draft.plan.findings, seen);
     failed_joins::require_removal(&mut draft, request);
     hooks::require(&mut draft, &request.hooks, &seen.evidence);
     install_hook::require(&mut draft, &seen.evidence.installs);

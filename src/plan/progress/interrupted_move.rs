@@ -12,12 +12,14 @@
 //!
 //! Without any of these, `diff/move_or_replace.rs` refuses to move a member that is down.
 
+use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::intent::Restarted;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::document::Document;
+use crate::plan::job::Job;
 use crate::plan::{Plan, assumed_health};
 use crate::topology::Topology;
 
@@ -44,6 +46,24 @@ pub(super) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
     let own = || plan.steps_of(&next.action.member);
     own().any(|step| matches!(step.op(), Op::MoveData { .. }))
         && own().any(|step| step.id <= done && matches!(step.op(), Op::UpdatePeerUrls { .. }))
+}
+
+impl Document {
+    /// Whether this plan moves the data of a job's member, which may then be on either of two hosts.
+    pub fn moves_data_of(&self, job: &Job) -> bool {
+        self.steps_of(&job.member).any(|step| matches!(step.op(), Op::MoveData { .. }))
+    }
+}
+
+/// A member that a move has stopped must not be started by hand: it may have its new peer URLs already.
+pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
+    let mut steps = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
+    if steps.any(|step| matches!(step.op(), Op::MoveData { .. })) {
+        let help =
+            "if a move was interrupted: run that command again, with its file or its saved plan";
+        let lost = findings.iter_mut().filter(|it| code::NO_QUORUM.contains(&&*it.code));
+        lost.for_each(|finding| finding.help.insert(0, help.into()));
+    }
 }
 
 /// The members whose hosts a plan may work on, each at the address where its data is. This includes those that an

@@ -86,11 +86,17 @@ fn choose(
     if !is_moving && fresh.findings.iter().any(refuses_quota) {
         return instead(fresh);
     }
+    // Without a quorum it would only wait for the lock, and a new plan says how the quorum comes back.
+    let needs_quorum = interrupted.rest().first().is_some_and(|step| step.op().changes_members());
+    if !is_moving && needs_quorum && now.live.leader.is_none() {
+        return instead(fresh);
+    }
+    let is_too_late = |step: &Step| interrupted.comes_too_late(step);
     if !is_moving && (replace.is_empty() || interrupted.done == 0) {
         if !fresh.is_refused() && work(&fresh.steps).eq(work(interrupted.rest())) {
             return Resumption { draft: fresh, notice: None };
         }
-        if interrupted.has_other_health() {
+        if interrupted.has_other_health() || interrupted.rest().iter().any(is_too_late) {
             return instead(find_steps(now, &interrupted.with_restarts_left(request)));
         }
         if interrupted.has_unrecorded_start(&fresh) {
@@ -302,10 +308,17 @@ impl Interrupted {
     fn with_restarts_left(&self, request: &Request) -> Request {
         let mut request = request.clone();
         if let Task::Change(change) = &mut request.task {
-            let restarts = self.rest().iter().filter(|step| step.op().restarts());
+            let restarts =
+                self.rest().iter().filter(|step| step.op().restarts() || self.comes_too_late(step));
             change.members.restart.extend(restarts.map(|step| step.action.member.clone()));
         }
         request
+    }
+
+    /// Whether a step starts a member that has come back with its old peer URLs. A start would leave it so.
+    fn comes_too_late(&self, step: &Step) -> bool {
+        let health = self.cluster.members.get(&step.action.member).map(|member| member.health);
+        matches!(step.op(), Op::Start { .. }) && health == Some(Health::Isolated)
     }
 
     /// Whether the run has ended between a start and the record of its settings. Only the `fresh` plan has the restart
