@@ -127,8 +127,8 @@ pub(super) fn still_lost(plan: &Document, member: &LiveMember, observed: Health)
     let planned = plan.base.member(member.id);
     let was_silent =
         plan.purpose() == Purpose::RollBack && planned.is_some_and(|lost| lost.connected);
-    let is_silent =
-        matches!(observed, Health::Unknown | Health::Dead) && (was_silent || !member.is_heard_of());
+    let is_silent = matches!(observed, Health::Unknown | Health::Dead | Health::Unstarted)
+        && (was_silent || !member.is_heard_of());
     planned
         .map(|lost| lost.health)
         .filter(|planned| plan.is_recovery() && is_silent && !planned.may_run())

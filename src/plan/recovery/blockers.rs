@@ -7,7 +7,7 @@ use crate::base::finding::{Finding, code, permit};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
-use crate::cluster::survey::{Disk, DiskState};
+use crate::cluster::survey::{Disk, DiskState, Flaw};
 use crate::plan::recovery::restart;
 use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
@@ -107,7 +107,11 @@ fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
 fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     // A member whose etcd does not start may be declared lost if the others have a quorum without it.
     let is_needed = restart::quorum(roster, |_| true).is_none();
-    let has_data = |entry: &RosterEntry<'_>| is_needed && entry.data().is_some();
+    // A database without a log is only attributed to its place, and a member that has never started cannot own one.
+    let has_data = |entry: &RosterEntry<'_>| {
+        let has_run = entry.listed.as_ref().is_some_and(|listed| listed.name.is_some());
+        is_needed && entry.data().is_some_and(|disk| has_run || disk.flaw != Some(Flaw::LostLog))
+    };
     let is_there =
         |entry: &&RosterEntry<'_>| entry.is_lost && (entry.health().may_run() || has_data(entry));
     each(roster, is_there, |entry| {

@@ -111,7 +111,7 @@ impl<'a> Roster<'a> {
 /// A database without a log does not record its owner, so it is attributed to the member at its location.
 pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
     let recorded = survey.disks().filter_map(|disk| disk.cluster.known());
-    let cluster = ClusterId::of_lost_cluster(recorded.max());
+    let cluster = ClusterId::of_lost_cluster(recorded.max().or(topology.cluster.id));
     let listed = list(&survey).members;
     for spec in &topology.members {
         let disk = survey.disks.get_mut(&spec.name).and_then(Option::as_mut);
