@@ -64,7 +64,8 @@ pub async fn plan_live(
             add_remains(&mut seen, topology, cluster, hosts).await?;
             // Without any data, the silence itself is the likelier problem.
             if seen.evidence.remains.survey.disks().next().is_none() {
-                return Err([why, seen.evidence.checks].concat());
+                let help = "if the members are on other hosts, write them into the file until the cluster is back";
+                return Err([before_recovery(why, help), seen.evidence.checks].concat());
             }
             seen
         }
@@ -74,14 +75,7 @@ pub async fn plan_live(
         }
         Err(why) if is_silence(&why) && change.is_some() && topology.driver.reads_disks() => {
             let help = "if its members are only stopped, start them first: `etcdplan apply -f FILE --restart all`";
-            // The least destructive way comes first.
-            let with_help = |mut silence: Finding| {
-                let offers_recovery = silence.withdraw(Remedy::Recover);
-                silence = silence.help(help);
-                silence.help.extend(offers_recovery.then(|| Remedy::Recover.into()));
-                silence
-            };
-            return Err(why.into_iter().map(with_help).collect());
+            return Err(before_recovery(why, help));
         }
         seen => seen?,
     };
@@ -100,6 +94,16 @@ pub async fn plan_live(
     let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
     seen.evidence.checks.extend(findings.into_iter().chain([Finding::warning("W0510", message)]));
     Ok(make_with_advice(topology, &seen, request))
+}
+
+/// Adds a help to the findings that no member answers. The least destructive way comes first.
+fn before_recovery(mut silence: Vec<Finding>, help: &str) -> Vec<Finding> {
+    for finding in &mut silence {
+        let offers_recovery = finding.withdraw(Remedy::Recover);
+        finding.help.push(help.into());
+        finding.help.extend(offers_recovery.then(|| Remedy::Recover.into()));
+    }
+    silence
 }
 
 /// Adds the evidence that `recover` gathers.

@@ -91,6 +91,10 @@ impl Advisor<'_> {
         let Some((plan, offer)) = planned else { return add_once(&mut finding.help, help) };
         let (known, new): (Vec<_>, Vec<_>) =
             obstacles(&plan).into_iter().partition(|it| shown.contains(&it.message));
+        // The only remedy for this obstacle is to take back the `--lost` that an earlier remedy has added.
+        if depth < DEPTH && new.iter().any(|obstacle| obstacle.code == "E0483") {
+            return;
+        }
         if new.is_empty() {
             // Several refusals of one plan are mended together. Anywhere else, the known obstacle has its own help.
             if known.is_empty() || self.refused.is_some() {

@@ -8,6 +8,7 @@ use std::mem;
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
+use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::evidence::installs::Installs;
 use crate::evidence::recording::Recording;
@@ -46,7 +47,9 @@ pub(super) fn propose(
     if let Some(base) = before_first {
         draft.plan.base = base;
     }
-    let mut steps = steps?;
+    let mut steps = steps
+        .map_err(|refusals| downgrade::members_first(draft, refusals))
+        .map_err(|refusals| without_future_election(draft, refusals))?;
     if let Some(first) = first {
         downgrade::check_moves(draft, first, restarts.untried)?;
         downgrade::insert(&mut steps, draft, first, restarts.untried);
@@ -106,6 +109,15 @@ fn steps_of_members(
     }
     divergence::back_up_trusted(&mut steps, &evidence.trust);
     Ok(steps)
+}
+
+/// An election that only a step of this plan would begin does not end by waiting. What the plan lacks is the quorum.
+fn without_future_election(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Finding> {
+    if let Some(lost) = draft.base_model().lost_quorum() {
+        let election = Disturbance::Election.finding().code;
+        refusals.iter_mut().filter(|it| it.code == election).for_each(|it| *it = lost.clone());
+    }
+    refusals
 }
 
 #[cfg(test)]

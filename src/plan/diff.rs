@@ -18,7 +18,7 @@ use crate::base::spelling::nearest;
 use crate::base::url::Url;
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine, Observation};
-use crate::safety::{goes_back, unreachable_version};
+use crate::safety::{can_downgrade, goes_back, unreachable_version};
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 
 use move_or_replace::{difference, refuse};
@@ -139,7 +139,10 @@ fn refuse_version(
 ) -> Option<Finding> {
     let (from, to) = (old.version?, topology.cluster.version?);
     let is_back = live.version.is_some_and(|cluster| goes_back(cluster, from, to));
-    unreachable_version(name, from, to).filter(|_| !is_back)
+    // `--downgrade` is of no use while another member is two minor versions away, whose refusal says what is.
+    let mut running = live.members.iter().filter_map(|member| member.version);
+    let is_second = can_downgrade(from, to) && running.any(|other| !other.is_beside(to));
+    unreachable_version(name, from, to).filter(|_| !is_back && !is_second)
 }
 
 /// Refuses a new member whose peer URL is another member's address under a different host name.

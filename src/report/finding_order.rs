@@ -14,9 +14,11 @@ pub(super) enum Stake {
     Other,
 }
 
-/// Refusals keep their order, in which a cause comes before its consequences.
-pub(super) fn rank(finding: &Finding) -> (Reverse<Severity>, Option<Stake>) {
+/// A lost quorum comes first, because no other help works without one. Refusals keep their order, in which a cause comes
+/// before its consequences.
+pub(super) fn rank(finding: &Finding) -> (Reverse<bool>, Reverse<Severity>, Option<Stake>) {
     (
+        Reverse(code::NO_QUORUM.contains(&&*finding.code)),
         Reverse(finding.severity),
         (finding.severity == Severity::Warning).then(|| stake(&finding.code)),
     )

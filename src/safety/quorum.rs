@@ -72,9 +72,14 @@ pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
     let message = format!("{} stops all writes", case.action.doing());
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let finding = if down.is_empty() {
-        Finding::refusal("E0311", message)
-            .detail(format!("every one of {} voters is needed for quorum", case.before.voters))
-            .help("grow to three voters first")
+        let refusal = Finding::refusal("E0311", message)
+            .detail(format!("every one of {} voters is needed for quorum", case.before.voters));
+        // No member can join during an alarm or a downgrade.
+        if case.cluster.disturbances.is_empty() {
+            refusal.help("grow to three voters first")
+        } else {
+            refusal
+        }
     } else {
         Finding::not_yet("E0311", message)
             .detail(format!(

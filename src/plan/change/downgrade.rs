@@ -43,6 +43,24 @@ pub(super) fn cluster_after(plan: &Plan, first: Op<'_>) -> Observation {
     live
 }
 
+/// Corrects the refusal of a change of members during a downgrade. One that only this plan would enable can be neither
+/// finished nor cancelled, and none can finish without all members, or without space.
+pub(super) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Finding> {
+    let code = Disturbance::Downgrade.finding().code;
+    let Some(refusal) = refusals.iter_mut().find(|it| it.code == code) else { return refusals };
+    if !plan.base.disturbances.contains_key(&Disturbance::Downgrade) {
+        return Finding::refusal("E0332", "one plan cannot both downgrade and change the members")
+            .help("first change the members, with `cluster.version` set to the running version")
+            .into();
+    }
+    let is_full = plan.base.disturbances.contains_key(&Disturbance::NoSpace);
+    if is_full || plan.base.members.iter().any(|member| !member.health.may_run()) {
+        let help = "if a member must be replaced first, cancel the downgrade in the same plan: set `cluster.version` to the newer version";
+        refusal.help.insert(0, help.into());
+    }
+    refusals
+}
+
 /// Members cannot change until the downgrade is cancelled, and that must wait for the newer etcd. So the restarts that put
 /// it back come before all changes of members, except those that they wait for.
 pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &Installs) {

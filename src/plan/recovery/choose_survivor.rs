@@ -27,8 +27,8 @@ pub(super) fn choose<'r>(roster: &'r Roster<'_>, in_place: bool) -> Result<Survi
             .details(
                 logs.map(|entry| format!("`{}` has a log, but no intact database", entry.name)),
             )
+            .help("if the disk of any member is left, bring it to a host in the file")
             .help("give a backup: `--backup FILE`")
-            .help("bring the disk of any member to a host in the file")
     };
     if let Some(backup) = &roster.survey.backup {
         let voters = in_file.filter(|(_, spec)| spec.role == Role::Voter);
