@@ -50,8 +50,16 @@ impl Outage<'_> {
         } else if self.is_removed(member) {
             let whose = format!("member {member}, which its peers no longer list");
             (pick(Cause::OldData, Cause::Removed), whose)
+        } else if self.has_lost_writes_of(place) {
+            (other_cluster, "a member with acknowledged writes that its peers have lost".into())
+        } else if let Some(original) = self.original(place, member) {
+            (Cause::CopiedData, format!("{original}, whose host has it too"))
         } else {
-            (Cause::CopiedData, format!("{}, whose host has it too", self.original(place, member)?))
+            // It runs under that member's id, where no peer looks for it.
+            let is_other =
+                place.member.as_ref().is_some_and(|own| own.id != member) && place.runs();
+            let other = self.members.iter().find(|listed| listed.id == member && is_other)?;
+            (Cause::CopiedData, format!("{other}, and not its own"))
         };
         let evidence = place.at_host(&format!("`{}` has the data of {whose}", facts.data.path));
         Some(Fault::new(cause, vec![evidence]))
@@ -66,6 +74,15 @@ impl Outage<'_> {
                 .and_then(|it| it.history())
                 .is_some_and(|it| it.removed.contains(&member)),
         }
+    }
+
+    /// A member that has begun again on an empty disk may have elected a leader that lacks committed writes. A start of
+    /// the member that has them would mix two histories.
+    fn has_lost_writes_of(&self, place: &Place<'_>) -> bool {
+        let serving = self.places.iter().filter(|other| other.serves() && self.has_quorum());
+        let compared =
+            serving.filter_map(|it| place.site.history()?.last_write_on.get(&it.site.host));
+        compared.max() == Some(&false)
     }
 
     /// The member whose data this host has, if that member also has it on its own host.

@@ -195,6 +195,8 @@ impl Prospect {
     }
 
     fn stop_member(&mut self, place: &Place<'_>) {
+        self.live.disturbances.remove(&Disturbance::SecondCluster);
+        self.live.strangers.retain(|url, _| url.host() != place.site.host);
         let id = place.member.as_ref().map(|member| member.id);
         let Some(member) = self.live.members.iter_mut().find(|it| Some(it.id) == id) else {
             return;

@@ -7,6 +7,7 @@ use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
 use crate::base::help::{ALTERNATIVE, THEN};
 use crate::base::text::Text;
+use crate::base::url::Scheme;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::listed;
@@ -14,6 +15,7 @@ use crate::evidence::hosts::{DataState, HostFacts, Starter, Supervisor};
 use crate::plan::start_obstacles::Cause;
 
 const APPLY: &str = "`etcdplan apply -f FILE`";
+const BELOW: &str = "the last command below";
 
 /// Members that are down for the same cause.
 #[derive(Debug, Serialize)]
@@ -84,13 +86,7 @@ impl<'a> Remedies<'a> {
             Some(incident)
         };
         let mut all: Vec<_> = self.groups().into_iter().filter_map(incident).collect();
-        // The quorum needs the work by hand on a host with foreign data, which may still run.
-        let comes_first = |it: &Incident| {
-            self.way_back != WayBack::HasQuorum
-                && it.remedy > Remedy::Recover
-                && it.finding.help.len() > 1
-        };
-        if all.iter().any(comes_first) {
+        if !self.outage.is_contested {
             self.move_stops_forward(&mut all);
         }
         all
@@ -117,11 +113,14 @@ impl<'a> Remedies<'a> {
                 None => groups.push(vec![one.clone()]),
             }
         }
-        groups.sort_by_key(|group| group.first().map(|first| kind(first).0));
+        // The last change of members has the command, which must not depend on a host that may come back.
+        let order = |one: &(&Place<'_>, Fault)| (changes(one) && one.0.seen.is_some(), kind(one).0);
+        groups.sort_by_key(|group| group.first().map(order));
         groups
     }
 
-    /// A start without a quorum is refused while foreign data runs, so the first incident gets those stops.
+    /// The first incident gets the stops of all foreign data. A recovery is refused while that data runs, and any `apply` may
+    /// let a new member join on its host, which a later stop would hit.
     fn move_stops_forward(&self, incidents: &mut [Incident]) {
         let foreign: Vec<_> =
             self.all.iter().filter(|(_, it)| it.has_foreign_data()).cloned().collect();
@@ -202,7 +201,7 @@ impl<'a> Remedies<'a> {
         let them = self.them(members);
         let once =
             if self.way_back == WayBack::HasQuorum { "" } else { " once the quorum is back" };
-        let mut later = self.with_quorum();
+        let mut later = self.with_quorum(!can_come_back(place, first));
         match self.way_back {
             _ if first.runs => self.add_restart(finding, group),
             WayBack::Recovery => self.add_recovery(finding, first),
@@ -224,24 +223,62 @@ impl<'a> Remedies<'a> {
             _ if place.seen.is_none() && place.is_unstarted() => {
                 self.add_removal(finding, group, "if that address is wrong, or its host is gone, ");
             }
+            _ if self.would_join_without_tls(place) => {
+                self.add_removal(finding, group, "its peer URL lacks TLS, so ");
+            }
             _ if place.seen.is_none() => {
+                let command = if self.is_last_change(group) { APPLY } else { BELOW };
                 let help = format!(
-                    "power the host on; if it is gone for good, put a new host into its entry in `members`, and apply the file{once} with {APPLY}"
+                    "power the host on; if it is gone for good, put a new host into its entry in `members`, and apply the file{once} with {command}"
                 );
                 then(finding, &later, &help);
             }
             _ => {
                 self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
-                let help = if place.member.is_none() {
-                    format!("let {them} join anew{once}: {APPLY}")
+                let step = if place.member.is_none() {
+                    format!("let {them} join anew{once}")
                 } else if place.is_unstarted() {
-                    format!("let {them} join{once}: {APPLY}")
+                    format!("let {them} join{once}")
                 } else {
-                    format!("replace {them}{once}: {}", apply("--replace", members))
+                    format!("replace {them}{once}")
                 };
-                then(finding, &later, &help);
+                self.add_change(finding, &mut later, group, &step);
             }
         }
+    }
+
+    /// No member joins beside a dead voter, so one command makes all changes of members. It follows the work for the last.
+    fn add_change(
+        &self,
+        finding: &mut Finding,
+        later: &mut Prospect,
+        group: &Faults<'_>,
+        step: &str,
+    ) {
+        if !self.is_last_change(group) {
+            return then(finding, later, &format!("{step}, with {BELOW}"));
+        }
+        let mut all: Vec<_> = self.all.iter().filter(|one| changes(one)).collect();
+        all.retain(|(it, _)| it.seen.is_some() && it.member.is_some() && !it.is_unstarted());
+        // The earlier incidents have had these entries added.
+        for (place, _) in &all {
+            later.add_entry(self.outage, place);
+        }
+        let command = if all.is_empty() { APPLY.to_owned() } else { apply("--replace", &all) };
+        then(finding, later, &format!("{step}: {command}"));
+    }
+
+    fn is_last_change(&self, group: &Faults<'_>) -> bool {
+        let last = self.groups().into_iter().flatten().rfind(changes);
+        last.is_none_or(|(last, _)| group.iter().any(|(place, _)| place.site == last.site))
+    }
+
+    /// A member that was added with `http` among peers that have `https`, and that the file does not correct.
+    fn would_join_without_tls(&self, place: &Place<'_>) -> bool {
+        let in_file = place.entry(self.outage.file.topology).map(|entry| &entry.peer_urls);
+        let urls = in_file.or(place.member.as_ref().map(|member| &member.peer_urls));
+        let is_plain = urls.into_iter().flatten().any(|url| url.scheme() == Some(Scheme::Http));
+        is_plain && place.is_unstarted() && self.prospect.live.has_tls_peers()
     }
 
     /// The repair may be all that a running member needs, so a restart that is refused is no obstacle.
@@ -317,7 +354,9 @@ impl<'a> Remedies<'a> {
     /// A member that was added by mistake can leave without a trace.
     fn add_way_back_from_join(&self, finding: &mut Finding, group: &Faults<'_>) {
         let is_new = |(place, fault): &(&Place<'_>, Fault)| {
-            place.seen.is_some() && matches!(fault.cause, Cause::NotJoined | Cause::OwnCluster)
+            place.seen.is_some()
+                && matches!(fault.cause, Cause::NotJoined | Cause::OwnCluster)
+                && !self.would_join_without_tls(place)
         };
         if self.way_back == WayBack::HasQuorum && group.iter().all(is_new) {
             self.add_removal(finding, group, &format!("{ALTERNATIVE}to call the join off: "));
@@ -327,7 +366,7 @@ impl<'a> Remedies<'a> {
     /// `lead` begins the first of its helps. A host that was meant instead joins in the same plan.
     fn add_removal(&self, finding: &mut Finding, group: &Faults<'_>, lead: &str) {
         let (mut later, mut steps) =
-            (self.with_quorum(), Finding { help: Vec::new(), ..finding.clone() });
+            (self.with_quorum(true), Finding { help: Vec::new(), ..finding.clone() });
         let names: Vec<_> =
             group.iter().filter_map(|(place, _)| later.remove_entry(place)).collect();
         if !names.is_empty() {
@@ -338,7 +377,8 @@ impl<'a> Remedies<'a> {
             &mut later,
             self.outage.waiting_to_be_added().map(|(place, _)| place),
         );
-        then(&mut steps, &later, &format!("remove {} from the cluster: {APPLY}", them(group)));
+        let step = format!("remove {} from the cluster", them(group));
+        self.add_change(&mut steps, &mut later, group, &step);
         if let Some(first) = steps.help.first_mut() {
             *first = format!("{lead}{}", first.as_str()).into();
         }
@@ -373,17 +413,24 @@ impl<'a> Remedies<'a> {
         listed(members.iter().map(|(place, _)| &place.name))
     }
 
-    fn with_quorum(&self) -> Prospect {
-        if self.way_back == WayBack::HasQuorum {
+    /// The cluster once it has a quorum and, if `is_last`, once the other members are started and the hosts are back.
+    fn with_quorum(&self, is_last: bool) -> Prospect {
+        let returns = |(place, fault): &(&Place<'_>, Fault)| {
+            is_last && !fault.runs && (can_come_back(place, fault) || place.seen.is_none())
+        };
+        if self.way_back == WayBack::HasQuorum && !self.all.iter().any(returns) {
             return self.prospect.clone();
         }
-        let is_back = |(place, fault): &&(&Place<'_>, Fault)| {
-            fault.runs || (self.way_back == WayBack::Starts && can_come_back(place, fault))
-        };
+        let is_back = |one: &&(&Place<'_>, Fault)| one.1.runs || returns(one);
         let lost = self.all.iter().filter(|one| !is_back(one));
         let lost: Vec<_> = lost.filter_map(|(place, _)| Some(place.member.as_ref()?.id)).collect();
         self.prospect.clone().with_quorum(&lost)
     }
+}
+
+/// Whether the remedy is a change of members.
+fn changes((place, fault): &(&Place<'_>, Fault)) -> bool {
+    !fault.runs && !can_come_back(place, fault) && fault.cause != Cause::OtherAddress
 }
 
 /// Adds the next step of a remedy, through the engine.
