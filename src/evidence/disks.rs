@@ -20,6 +20,11 @@ pub struct DiskInspections {
 }
 
 impl DiskInspections {
+    /// Notes that the host of a member does not answer, as the driver `ssh` sees it.
+    pub fn add_unreachable(&mut self, member: Name) {
+        self.hosts.unreachable.insert(member);
+    }
+
     pub(crate) fn disks(&self) -> BTreeMap<Name, Option<Disk>> {
         let disk =
             |found: &Option<Inspection>| found.as_ref().map(|inspection| inspection.disk.clone());

@@ -9,7 +9,7 @@ use strum::IntoEnumIterator as _;
 use crate::generator::{Errand, errand_for_plan, errand_for_step};
 use crate::laws::Alternative;
 use crate::laws::Exemption;
-use crate::story::{Accident, Blow, FaultKind};
+use crate::story::{Accident, Blow, FaultKind, RepairKind};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Thing {
@@ -19,6 +19,8 @@ enum Thing {
     FaultBetweenCommands(FaultKind),
     FaultInACommand(FaultKind),
     Accident(Accident),
+    /// Only a repair that has had its effect counts.
+    Repair(RepairKind),
     Alternative(Alternative),
     Pair(Errand, Errand),
     Exemption(Exemption),
@@ -37,6 +39,10 @@ impl Coverage {
 
     pub fn count_fault(&mut self, kind: FaultKind) {
         self.count(Thing::FaultBetweenCommands(kind), 1);
+    }
+
+    pub fn count_repair(&mut self, kind: RepairKind) {
+        self.count(Thing::Repair(kind), 1);
     }
 
     pub fn count_blow(&mut self, blow: Blow) {
@@ -96,6 +102,7 @@ fn singles() -> impl Iterator<Item = Thing> {
         .chain(FaultKind::iter().map(Thing::FaultBetweenCommands))
         .chain(FaultKind::iter().map(Thing::FaultInACommand))
         .chain(Accident::iter().map(Thing::Accident))
+        .chain(RepairKind::iter().map(Thing::Repair))
 }
 
 impl fmt::Display for Coverage {

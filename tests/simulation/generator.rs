@@ -1,5 +1,7 @@
 //! The random operator. It knows only its own file, so the same story can be told to real servers.
 
+mod wrong_repairs;
+
 use etcdplan::internal::{Purpose, StepKind};
 use fastrand::Rng;
 use strum::{Display, EnumIter, IntoEnumIterator};
@@ -13,6 +15,8 @@ const MOST_COMMANDS: usize = 30;
 const MOST_MEMBERS: usize = 5;
 /// The first seeds also run on real servers, which have no hosts to reboot, no slow stops and no gigabytes of data.
 const REAL_SEEDS: u64 = 20;
+/// One of this many lives consists of faults, wrong repairs and the advice of `doctor`.
+const WRONG_REPAIRS: u64 = 11;
 /// The quotas that a file has in turn. The large ones are above etcd's default.
 const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
 const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
@@ -84,12 +88,16 @@ pub const fn errand_for_plan(purpose: Purpose) -> Errand {
 /// The life with this seed, and the errand of each of its commands.
 pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let mut rng = Rng::with_seed(seed);
+    if seed >= REAL_SEEDS && seed.is_multiple_of(WRONG_REPAIRS) {
+        return (wrong_repairs::story(&mut rng), Vec::new());
+    }
     let members = (1..=pick(&mut rng, &[1, 1, 2, 3, 3, 3, 3, 4, 5, 5])).map(Entry::new).collect();
     let quotas = if seed >= REAL_SEEDS && seed % 5 == 1 { LARGE_QUOTAS } else { SMALL_QUOTAS };
     let file = File { members, minor: rng.u16(MINORS), quota: quotas[0] };
     let install = pick(&mut rng, &[None, Some(HookKind::Install), Some(HookKind::Package)]);
     let site = Site {
         stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
+        has_idle_clients: false,
         driver: pick(&mut rng, &[Driver::Process, Driver::Exec]),
         hooks: install.into_iter().chain(rng.bool().then_some(HookKind::Drain)).collect(),
         policies: Policy::iter()

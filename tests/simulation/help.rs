@@ -1,10 +1,19 @@
-//! An operator who does only what the output says. Once the faults end, that must lead to the goal.
+//! An operator who does only what the output says first. Once the faults end, that must lead to the goal.
+//!
+//! The operator tries nothing out, and undoes nothing. So a help that is wrong, or stands before the right one, is a breach
+//! even if a later help would have worked.
 
+mod chores;
+mod commands;
+mod conditions;
+mod doctor;
+mod edits;
 mod reading;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
+use etcdplan::finding::Finding;
 use etcdplan::internal::Exit;
 
 use crate::laws::Law;
@@ -12,41 +21,33 @@ use crate::operator::{Life, Output};
 use crate::story::{Command, Entry, File, Flags, Mishap, Switch};
 use crate::world::{Host, Power, SECOND};
 
-use reading::map_flags;
+use chores::Chore;
+use commands::map_flags;
+use reading::{Reader, Unreadable};
 
-/// How many commands the operator gives before giving up.
-const PATIENCE: usize = 64;
+/// A way out with more commands has no end, although each of its situations is new.
+const MOST_COMMANDS: usize = 32;
 
 /// What a help tells the operator to do.
 #[derive(Clone, Debug)]
 struct Advice {
-    chore: Option<Chore>,
+    chores: Vec<Chore>,
     file: File,
     command: Command,
-}
-
-/// Work without etcdplan.
-#[derive(Clone, Copy, Debug)]
-enum Chore {
-    StartStoppedMembers,
-    Install(u16),
-    /// Stops the etcd of everyone who is no member, and moves its data away.
-    ClearForeignData,
-    NameCluster,
-    ForgetClusterId,
-    PassEndpoints,
+    /// Whether the quota in that file is meant to stay.
+    sets_quota: bool,
 }
 
 impl Life {
     pub fn follow_first_help(&mut self, mishap: Option<Mishap>) {
         let goal = self.file.clone();
-        if let Some(advice) = self.advice(&goal).first() {
-            self.follow(advice, mishap);
+        if let Ok(Some(advice)) = self.next_advice(&goal) {
+            self.follow(&advice, mishap);
             self.edit(&goal);
         }
     }
 
-    /// Ends the faults, and follows the help until the cluster matches the file. What is done stays done.
+    /// Ends the faults, and follows the help until the cluster matches the file.
     pub fn find_way_out(&mut self) {
         self.world.end_faults();
         let is_lost = self.world.has_lost_everything();
@@ -56,147 +57,122 @@ impl Life {
         let flags =
             if is_lost { Flags::default().with(Switch::Bootstrap) } else { Flags::default() };
         let goal = self.file_without_lost_hosts();
-        let first = Advice { chore: None, file: goal.clone(), command: Command::Apply(flags) };
-        let is_found = self.walk(first, &goal);
-        let code = self
-            .last
-            .iter()
-            .flat_map(|(_, output)| &output.findings)
-            .next()
-            .map(|finding| finding.code.clone());
-        let how = format!("no help leads to the goal, after {}", code.unwrap_or_default());
-        self.judge.require(is_found, Law::ThereIsAWayOut, how);
+        let first = Advice::new(&goal, Command::Apply(flags));
+        match self.walk(first, goal) {
+            Ok(commands) => self.judge.coverage.count_way_out(commands),
+            Err(how) => self.judge.require(false, Law::ThereIsAWayOut, how),
+        }
+        self.judge.end_rescue(&self.world);
     }
 
-    /// Takes the first advice that is new in this situation, but tires of one that has acted twice. If a command has
-    /// changed nothing, the advice before it still stands. Returns whether the goal was reached.
-    fn walk(&mut self, first: Advice, goal: &File) -> bool {
-        let (mut open, mut tried) = (vec![first], BTreeSet::new());
-        let mut uses = BTreeMap::<String, usize>::new();
-        for commands in 1..=PATIENCE {
-            let situation = self.situation();
-            let is_new =
-                |advice: &&Advice| !tried.contains(&(advice.to_string(), situation.clone()));
-            let weariness =
-                |advice: &&Advice| uses.get(&advice.to_string()).map_or(0, |uses| uses / 2);
-            let Some(advice) = open.iter().filter(is_new).min_by_key(weariness) else {
-                // A detour has led back to a known situation, in which other advice is now less tiresome.
-                tried.clear();
-                continue;
-            };
-            tried.insert((advice.to_string(), situation));
-            self.follow(advice, None);
-            if self.judge.breach.is_some() || self.has_reached(goal) {
-                self.judge.coverage.count_way_out(commands);
-                return true;
+    /// Returns the number of commands, or else how the help has failed.
+    fn walk(&mut self, mut advice: Advice, mut goal: File) -> Result<usize, String> {
+        let mut followed = BTreeSet::new();
+        for commands in 1..=MOST_COMMANDS {
+            if !followed.insert((advice.to_string(), self.situation())) {
+                self.tell(|| advice.to_string());
+                return Err(format!("the same advice comes back, after {}", self.last_code()));
             }
-            if self.last.as_ref().is_some_and(|(_, output)| output.has_acted) {
-                *uses.entry(advice.to_string()).or_default() += 1;
-                open.clear();
+            if advice.sets_quota {
+                goal.quota = advice.file.quota;
             }
-            open.splice(0..0, self.advice(goal));
+            self.follow(&advice, None);
+            if self.judge.breach.is_some() || self.has_reached(&goal) {
+                return Ok(commands);
+            }
+            let next = self.next_advice(&goal).map_err(|unreadable| unreadable.to_string())?;
+            advice = next.ok_or_else(|| format!("no help applies, after {}", self.last_code()))?;
         }
-        false
+        Err("the advice has no end".to_owned())
+    }
+
+    fn last_code(&self) -> String {
+        let first = self.last.as_ref().and_then(|(_, output)| output.findings.first());
+        first.map_or("no finding".to_owned(), |finding| finding.code.to_string())
     }
 
     fn file_without_lost_hosts(&mut self) -> File {
         let mut file = self.file.clone();
-        for place in 0..file.members.len() {
-            let entry = file.members[place];
+        for entry in &mut file.members {
             if self.world.host(entry.host).power == Power::Gone {
-                let number =
-                    (21..u8::MAX).find(|number| !self.world.hosts.contains_key(number)).unwrap();
+                let number = self.world.spare_host();
                 self.world.host(number);
-                file.members[place] = Entry { is_learner: entry.is_learner, ..Entry::new(number) };
+                let Entry { is_learner, has_tls, .. } = *entry;
+                *entry = Entry { is_learner, has_tls, ..Entry::new(number) };
             }
         }
         file
     }
 
     fn follow(&mut self, advice: &Advice, mishap: Option<Mishap>) {
-        self.tell(|| advice.to_string());
-        self.edit(&advice.file);
-        if let Some(chore) = advice.chore {
-            self.do_chore(chore);
-            self.world.pass(6 * SECOND);
-        }
+        self.prepare(advice);
         self.run(&advice.command, mishap);
         if let Some(disaster) = self.world.disasters.pop() {
             self.judge.require(false, Law::NoDisaster, disaster);
         }
     }
 
-    fn do_chore(&mut self, chore: Chore) {
-        let newest = self.world.newest().cloned();
-        let is_member = |host: &Host| {
-            let owner = host.data.as_ref().zip(newest.as_ref());
-            owner.is_some_and(|(data, newest)| {
-                data.replica.cluster == newest.cluster && newest.member(data.member).is_some()
-            })
-        };
-        match chore {
-            Chore::StartStoppedMembers => {
-                let is_down = |(_, host): &(&u8, &Host)| {
-                    host.power == Power::On && host.process.is_none() && is_member(host)
-                };
-                for number in self
-                    .world
-                    .hosts
-                    .iter()
-                    .filter(is_down)
-                    .map(|(number, _)| *number)
-                    .collect::<Vec<_>>()
-                {
-                    let _ = self.world.launch(number);
-                }
-            }
-            Chore::Install(minor) => self.world.install_everywhere(minor),
-            Chore::ClearForeignData => {
-                for host in self.world.hosts.values_mut().filter(|host| {
-                    host.power == Power::On && host.data.is_some() && !is_member(host)
-                }) {
-                    (host.process, host.data, host.starts_at_boot) = (None, None, false);
-                }
-            }
-            Chore::NameCluster => self.cluster_id = newest.map(|replica| replica.cluster),
-            Chore::PassEndpoints => self.passes_endpoints = true,
-            Chore::ForgetClusterId => self.cluster_id = None,
+    /// Does all that comes before the command.
+    fn prepare(&mut self, advice: &Advice) {
+        self.tell(|| advice.to_string());
+        self.edit(&advice.file);
+        for chore in &advice.chores {
+            self.do_chore(*chore);
+            self.world.pass(6 * SECOND);
         }
     }
 
-    /// Everything that the last output, and then `status`, tell the operator to do.
-    fn advice(&mut self, goal: &File) -> Vec<Advice> {
-        let Some((command, output)) = self.last.clone() else { return Vec::new() };
-        let command = without_until(command);
-        let at = |file: &File, command| Advice { chore: None, file: file.clone(), command };
-        let mut all = Vec::new();
-        if output.exit == Some(Exit::Done) && output.is_complete {
-            let chore = self.cluster_id.map(|_| Chore::ForgetClusterId);
-            all.push(Advice { chore, ..at(goal, Command::Apply(Flags::default())) });
-        } else if output.has_acted || output.exit.is_none() {
-            all.push(at(&self.file, continuation(&command, &output)));
+    /// The one thing that the operator does after the last command.
+    fn next_advice(&mut self, goal: &File) -> Result<Option<Advice>, Unreadable> {
+        let Some((command, output)) = self.last.clone() else { return Ok(None) };
+        let (command, plain) = (without_until(command), Command::Apply(Flags::default()));
+        let chores = self.cluster_id.map(|_| Chore::ForgetClusterId).into_iter().collect();
+        let back = Advice { chores, ..Advice::new(goal, plain.clone()) };
+        let is_success =
+            output.is_complete && (output.has_acted || output.exit == Some(Exit::Done));
+        let is_detour = self.file != *goal || (!output.has_acted && command != plain);
+        // A recovery has had the file only "until the cluster is back".
+        let is_back = !matches!(command, Command::Apply(_))
+            && output.has_acted
+            && self.world.leader().is_some();
+        if is_detour && (is_success || is_back) {
+            return Ok(Some(back));
         }
-        let status = self.status();
-        for (output, command) in [(&output, &command), (&status, &Command::Apply(Flags::default()))]
-        {
-            let helps = output.findings.iter().flat_map(|finding| &finding.help);
-            let helps = helps.filter(|help| {
-                !(output.has_acted && help.as_str().contains("before the first step"))
-            });
-            all.extend(helps.flat_map(|help| self.read(help.as_str(), command)));
+        if output.has_acted || output.exit.is_none() {
+            // The other findings were printed before the run, and are about the cluster as it was then.
+            let rest = if is_success {
+                back
+            } else {
+                Advice::new(&self.file, continuation(&command, &output))
+            };
+            return Ok(self.first_advice(&output.at_the_end, &rest.command, goal)?.or(Some(rest)));
         }
-        all.push(at(goal, Command::Apply(Flags::default())));
-        // Any operator also thinks of making one change at a time: first the version, or first the members.
-        if output.exit != Some(Exit::Done) {
-            let running =
-                self.world.newest().map(|replica| File { minor: replica.version, ..goal.clone() });
-            let halves =
-                [running, self.file_as_it_is().map(|file| File { minor: goal.minor, ..file })];
-            all.extend(
-                halves.iter().flatten().map(|file| at(file, Command::Apply(Flags::default()))),
-            );
+        match self.first_advice(&output.findings, &command, goal)? {
+            None if is_success => {
+                let problems = self.status().findings;
+                self.first_advice(&problems, &plain, goal)
+            }
+            advice => Ok(advice),
         }
-        all
+    }
+
+    /// The first help whose condition holds. The findings are in the order in which they are printed.
+    fn first_advice(
+        &self,
+        findings: &[Finding],
+        command: &Command,
+        goal: &File,
+    ) -> Result<Option<Advice>, Unreadable> {
+        for finding in findings {
+            for help in finding.help.iter().flat_map(|help| reading::clauses(help.as_str())) {
+                if let Some(advice) =
+                    (Reader { life: self, finding, help, command, goal }).read()?
+                {
+                    return Ok(Some(advice));
+                }
+            }
+        }
+        Ok(None)
     }
 
     fn has_reached(&self, goal: &File) -> bool {
@@ -221,7 +197,7 @@ impl Life {
             && goal.members.iter().all(is_well)
     }
 
-    /// What makes it worth trying the same thing again.
+    /// All that can make the same advice end in another way.
     fn situation(&self) -> String {
         let hosts = self.world.hosts.iter().map(|(number, host)| {
             let data = host.data.as_ref().map(|data| {
@@ -229,8 +205,9 @@ impl Life {
             });
             let process =
                 host.process.as_ref().map(|process| (process.minor, &process.settings.peer_urls));
+            let setup = (host.power, host.starts_at_boot, &host.defects, &host.stored);
             format!(
-                "{number} {} {data:?} {process:?} {}",
+                "{number} {} {data:?} {process:?} {} {setup:?}",
                 host.installed,
                 host.untried_since.is_some()
             )
@@ -242,6 +219,7 @@ impl Life {
                 replica.downgrade.is_some(),
                 &replica.members,
                 replica.keys.len(),
+                replica.lock.map(|_| self.world.now),
                 self.world.last_apply().map(|last| last["settings"].to_string()),
             )
         });
@@ -269,9 +247,16 @@ fn without_until(command: Command) -> Command {
     map_flags(&command, |flags| Flags { until: None, ..flags }).unwrap_or(command)
 }
 
+impl Advice {
+    fn new(file: &File, command: Command) -> Self {
+        Self { chores: Vec::new(), file: file.clone(), command, sets_quota: false }
+    }
+}
+
 impl fmt::Display for Advice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let chore = self.chore.map(|chore| format!("{chore:?}; ")).unwrap_or_default();
-        write!(f, "=> {chore}file {}; {}", self.file, self.command)
+        f.write_str("=> ")?;
+        self.chores.iter().try_for_each(|chore| write!(f, "{chore:?}; "))?;
+        write!(f, "file {}; {}", self.file, self.command)
     }
 }

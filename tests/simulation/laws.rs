@@ -4,6 +4,7 @@ mod effects;
 mod endings;
 mod exemptions;
 mod reboots;
+mod rescue;
 mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +78,8 @@ pub struct Judge {
     last_change: Option<(String, Duration)>,
     /// The members whose last start the cluster could not record, and why.
     unrecorded: BTreeMap<MemberId, Exemption>,
+    /// What the advice of `doctor` must keep.
+    rescue: Option<rescue::Rescue>,
     command: CommandRecord,
 }
 

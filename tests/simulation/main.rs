@@ -56,11 +56,12 @@ fn live(story: &Story, transcript: Option<Vec<String>>) -> Life {
 }
 
 fn transcript(story: &Story) -> String {
-    live(story, Some(Vec::new())).transcript.unwrap().join("\n")
+    let life = live(story, Some(Vec::new()));
+    format!("{}\n{}", life.transcript.unwrap().join("\n"), life.world)
 }
 
-/// Lives these seeds on all cores. Each kind of breach is reported once, with its first seed and its shrunk story.
-fn simulate(seeds: Range<u64>) -> Coverage {
+/// Lives these seeds on all cores. Each kind of breach is reported once, with the seed of its shortest life and its shrunk story.
+fn simulate(seeds: impl Iterator<Item = u64> + Send) -> Coverage {
     let (seeds, found) =
         (Mutex::new(seeds), Mutex::new((Coverage::default(), BTreeMap::<Breach, Vec<u64>>::new())));
     let next = || seeds.lock().unwrap().next();
@@ -87,9 +88,12 @@ fn simulate(seeds: Range<u64>) -> Coverage {
 }
 
 fn report(breach: &Breach, seeds: &[u64]) -> String {
-    let seed = *seeds.iter().min().unwrap();
+    let seed = *seeds.iter().min_by_key(|seed| generator::life(**seed).0.lines.len()).unwrap();
     let fails = |story: &Story| live(story, None).judge.breach.as_ref() == Some(breach);
-    let story = shrink::shrink(generator::life(seed).0, fails);
+    let mut story = generator::life(seed).0;
+    if env::var("SHRINK").as_deref() != Ok("no") {
+        story = shrink::shrink(story, fails);
+    }
     format!(
         "# {breach} (seed {seed}, of {} that fail so)\n{story}\n\nWhat happened:\n{}",
         seeds.len(),
@@ -112,8 +116,9 @@ fn fixed_seeds_keep_the_laws() {
 #[ignore = "many: it needs a release build"]
 fn many_lives_keep_the_laws() {
     let seeds = seeds_from_environment(0..100_000);
+    let seeds = seeds.step_by(env::var("STEP").map_or(1, |step| step.parse().unwrap()));
     let coverage = simulate(seeds.clone());
-    println!("{} lives have kept the laws.\n\n{coverage}", seeds.end - seeds.start);
+    println!("{} lives have kept the laws.\n\n{coverage}", seeds.count());
     assert_eq!(coverage.gaps(true), [""; 0]);
 }
 

@@ -14,10 +14,12 @@ use etcdplan::finding::Finding;
 use etcdplan::internal::{
     Backend, Document, Ending, EvidenceFlags, Exit, JournalLine, Notices as _, PlanAge, Purpose,
     Recording, Request, SessionFlags, Task, check_before_first_step, client_for, end_without_run,
-    make, plan_live, prepare_recovery, run_session, status_findings, survey,
+    host_problems, look, make, plan_live, prepare_recovery, report_of_plan, run_session,
+    status_findings, survey,
 };
 use etcdplan::journal::Fact;
 use etcdplan::member::{ClusterId, Name};
+use etcdplan::observation::Observation;
 use etcdplan::topology::Topology;
 use serde_json::json;
 use tokio::sync::watch;
@@ -29,7 +31,7 @@ use crate::world::client::Client;
 use crate::world::driver::Machines;
 use crate::world::{SECOND, World};
 
-use inputs::{load, named_remains, task};
+use inputs::{load, load_over_ssh, named_remains, task};
 
 pub use output::Output;
 
@@ -83,10 +85,18 @@ impl Life {
         match line {
             Line::File(file) => self.edit(file),
             Line::Run(Command::Help, mishap) => self.follow_first_help(*mishap),
+            Line::Run(Command::Doctor, _) => self.follow_doctor(),
             Line::Run(command, mishap) => self.run(command, *mishap),
             Line::Fault(fault) => {
                 self.judge.coverage.count_fault(fault.kind);
                 self.world.suffer(*fault);
+                self.world.pass(6 * SECOND);
+            }
+            Line::Repair(repair) => {
+                self.world.has_idle_clients = self.site.has_idle_clients;
+                if self.world.repair(*repair).is_some() {
+                    self.judge.coverage.count_repair(repair.kind);
+                }
                 self.world.pass(6 * SECOND);
             }
             Line::Erase => self.world.erase(),
@@ -129,6 +139,7 @@ impl Life {
                 self.check_id_continues(command, mishap, &plan, &output);
             }
         }
+        self.judge.check_rescue(&output, &self.world);
         self.do_what_was_left_to_the_operator(&output);
         if output.has_acted || output.exit.is_none() {
             self.unfinished = (!output.is_complete).then(|| (self.file.clone(), command.clone()));
@@ -207,6 +218,10 @@ impl Life {
                 })?;
                 Ok(Exit::Done)
             }
+            Command::Doctor => {
+                output.findings = self.doctor(scene).await;
+                Ok(if output.findings.is_empty() { Exit::Done } else { Exit::Refused })
+            }
             Command::Status | Command::Help => {
                 output.findings =
                     status_findings(&self.client(&self.topology_with(self.cluster_id), scene))
@@ -214,6 +229,24 @@ impl Life {
                 Ok(Exit::Done)
             }
         }
+    }
+
+    /// The problems on the hosts or, if they explain nothing, those of `status`.
+    async fn doctor(&self, scene: &Scene) -> Vec<Finding> {
+        let mut topology = load_over_ssh(&self.file, &self.site);
+        topology.cluster.id = self.cluster_id;
+        let cluster = self.client(&topology, scene);
+        let is_meant = |live: &Observation| self.cluster_id.is_none_or(|id| id == live.cluster_id);
+        let live = look(&cluster).await.ok().filter(is_meant);
+        let evidence = scene.with(|state| state.world.host_evidence(&topology, live.as_ref()));
+        let problems = host_problems(&evidence, &topology);
+        if !problems.is_empty() {
+            return problems;
+        }
+        // The simulated client hears every process, but a real one asks only those that the file or the cluster names.
+        let mut problems = status_findings(&cluster).await;
+        problems.retain(|problem| problem.code != "W0345");
+        problems
     }
 
     async fn plan(&self, flags: &Flags, scene: &Scene) -> Result<(Document, Task), Vec<Finding>> {
@@ -261,6 +294,7 @@ impl Life {
     fn save(&mut self, plan: &Document, scene: &Scene, output: &mut Output) -> Exit {
         output.findings.extend(plan.findings.iter().cloned());
         if !plan.applyable {
+            output.findings = report_of_plan(plan).findings;
             return Exit::after(&plan.findings);
         }
         let read = Document::from_json(&serde_json::to_string(plan).unwrap());
@@ -311,7 +345,7 @@ impl Life {
         if let Some(exit) =
             end_without_run(&plan, task, None, &cluster, &mut |line| output.say(line)).await
         {
-            output.is_complete = true;
+            (output.is_complete, output.findings) = (true, report_of_plan(&plan).findings);
             return Ok(exit);
         }
         let until = until.filter(|until| *until <= plan.steps.len());
@@ -341,9 +375,8 @@ impl Life {
         let exit = ending.exit();
         output.standing = ending.aftermath.standing;
         output.findings.extend(ending.aftermath.warning);
-        output
-            .findings
-            .splice(0..0, ending.result.map_or_else(|why| why, |outcome| outcome.findings));
+        output.at_the_end = ending.result.map_or_else(|why| why, |outcome| outcome.findings);
+        output.findings.splice(0..0, output.at_the_end.clone());
         Ok(exit)
     }
 

@@ -33,6 +33,8 @@ fn simpler(story: &Story) -> Vec<Story> {
         .for_each(|place| add(&|story| _ = story.site.policies.remove(place)));
     add(&|story| files(story).for_each(|file| file.quota = Some(1)));
     add(&|story| story.site.stops_slowly = false);
+    add(&|story| story.site.has_idle_clients = false);
+    add(&|story| files(story).flat_map(|file| &mut file.members).for_each(|it| it.has_tls = false));
     for number in (1..=9).rev() {
         add(&|story| {
             files(story).for_each(|file| file.members.retain(|entry| entry.number != number));
@@ -76,14 +78,14 @@ fn simpler_lines(line: &Line, first: &File) -> Vec<Line> {
                 Command::Plan(flags) => fewer_flags(flags).map(Command::Plan).collect(),
                 Command::Recover(flags) => fewer_flags(flags).map(Command::Recover).collect(),
                 Command::ApplySaved(_) => vec![Command::ApplySaved(0)],
-                Command::Backup | Command::Status | Command::Help => Vec::new(),
+                Command::Backup | Command::Status | Command::Help | Command::Doctor => Vec::new(),
             };
             mishaps
                 .into_iter()
                 .chain(commands.into_iter().map(|command| Line::Run(command, *mishap)))
                 .collect()
         }
-        Line::Fault(_) | Line::Erase => Vec::new(),
+        Line::Fault(_) | Line::Repair(_) | Line::Erase => Vec::new(),
     }
 }
 

@@ -38,6 +38,8 @@ pub struct Site {
     pub policies: Vec<Policy>,
     /// Whether the step `stop` takes longer than the lock lasts.
     pub stops_slowly: bool,
+    /// Whether the clients stop writing at the first repair by hand.
+    pub has_idle_clients: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Display, EnumString)]
@@ -78,13 +80,14 @@ pub struct File {
     pub quota: Option<u64>,
 }
 
-/// `m2`, or with all marks `m2@12:2390+/copy/learner`. `+` is another client port.
+/// `m2`, or with all marks `m2@12:2390+/tls/copy/learner`. `+` is another client port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub number: u8,
     pub host: u8,
     pub peer_port: u16,
     pub client_port: u16,
+    pub has_tls: bool,
     pub copies: bool,
     pub is_learner: bool,
     /// `data: inPlace`, which only a help asks for.
@@ -97,6 +100,7 @@ pub enum Line {
     File(File),
     Run(Command, Option<Mishap>),
     Fault(Fault),
+    Repair(Repair),
     /// The operator ends every etcd, and deletes all data.
     Erase,
 }
@@ -115,6 +119,8 @@ pub enum Command {
     Status,
     /// Does what the first help of the last command says.
     Help,
+    /// `doctor --hosts` and its remedies, until it finds nothing.
+    Doctor,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -226,6 +232,39 @@ pub enum FaultKind {
     BadSetting,
 }
 
+/// `delete-data 2`: what somebody does on a host without etcdplan, as guides and forums suggest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Repair {
+    pub kind: RepairKind,
+    pub host: u8,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum RepairKind {
+    DeleteData,
+    DeleteWal,
+    /// `etcdctl member remove`.
+    MemberRemove,
+    /// `etcdctl member add`, and the settings for a join.
+    MemberAdd,
+    /// The same, but the command has an address that no host has.
+    MemberAddTypo,
+    /// The same, but the command has `http` for `https`.
+    MemberAddHttp,
+    /// `initial-cluster-state: new`.
+    StateNew,
+    /// The same, and `initial-cluster` has only this member.
+    Alone,
+    /// The setting stays after the start.
+    ForceNewCluster,
+    /// From the first other host that has some.
+    CopyData,
+    CopySettings,
+    /// `systemctl enable` and `systemctl restart`.
+    Start,
+}
+
 /// The faults that a running etcd does not notice, and that only the facts of its host show.
 pub const DEFECTS: [FaultKind; 4] =
     [FaultKind::FullDisk, FaultKind::ReadOnly, FaultKind::Unmounted, FaultKind::BadSetting];
@@ -252,6 +291,7 @@ impl Entry {
             host: number,
             peer_port,
             client_port,
+            has_tls: false,
             copies: false,
             is_learner: false,
             stays_in_place: false,
@@ -263,11 +303,15 @@ impl Entry {
     }
 
     pub fn peer_url(self, network: &str) -> String {
-        format!("http://{network}.{}:{}", self.host, self.peer_port)
+        format!("{}://{network}.{}:{}", self.scheme(), self.host, self.peer_port)
     }
 
     pub fn client_url(self, network: &str) -> String {
-        format!("http://{network}.{}:{}", self.host, self.client_port)
+        format!("{}://{network}.{}:{}", self.scheme(), self.host, self.client_port)
+    }
+
+    const fn scheme(self) -> &'static str {
+        if self.has_tls { "https" } else { "http" }
     }
 }
 

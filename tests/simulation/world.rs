@@ -6,12 +6,15 @@ pub mod client;
 pub mod driver;
 mod facts;
 mod raft;
+mod repairs;
+mod start;
+mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use etcdplan::member::{ClusterId, MemberId, Name, Role, first_member};
+use etcdplan::member::{ClusterId, MemberId, Name, Role};
 use etcdplan::survey::ListedMember;
 use etcdplan::topology::Topology;
 use etcdplan::url::Urls;
@@ -27,9 +30,6 @@ pub const SECOND: Duration = Duration::from_secs(1);
 
 pub const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 const DEFAULT_QUOTA: u64 = 2 << 30;
-
-/// How long etcd needs from its start until it takes part.
-const START: Duration = Duration::from_millis(500);
 
 /// How long a host is off during a reboot that etcdplan has requested.
 const BOOT: Duration = Duration::from_secs(4);
@@ -57,6 +57,14 @@ pub struct World {
     pub shutdown_delay: Duration,
     /// What must never happen, as the world has seen it.
     pub disasters: Vec<String>,
+    /// Whether somebody has tried a repair by hand. Two leaders and lost writes may then be that person's doing.
+    pub was_meddled_with: bool,
+    /// Whether the clients have stopped writing.
+    pub has_idle_clients: bool,
+    /// The clusters that the operator does not mean.
+    pub strays: BTreeSet<ClusterId>,
+    /// The cluster as it began. The same settings give the same ids again.
+    founding: Option<Rc<Replica>>,
     /// What was last committed, even if no disk has it any more.
     committed: Option<Rc<Replica>>,
     /// When the lock's lease ends.
@@ -85,6 +93,8 @@ pub struct Host {
     pub starts_at_boot: bool,
     pub stored: Option<Settings>,
     pub process: Option<Process>,
+    /// Why its last start has failed.
+    pub last_words: Option<&'static str>,
     pub data: Option<Data>,
     /// What a recovery has renamed.
     pub aside: Option<Data>,
@@ -104,8 +114,11 @@ pub struct Settings {
     pub peer_urls: Urls,
     pub client_urls: Urls,
     pub quota: u64,
+    /// The name and the peer URLs of each member in `initial-cluster`.
+    pub initial_cluster: Vec<(Name, Urls)>,
     /// Without data, the member begins a cluster with this token. Otherwise it joins one.
     pub token: Option<String>,
+    pub forces_new_cluster: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -131,6 +144,17 @@ pub struct Data {
     /// The oldest minor version that reads the database.
     pub format: u16,
     pub file_size: u64,
+    pub wal: Wal,
+    /// Whether it was copied from another host, where the member's peers still call it.
+    pub is_copy: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wal {
+    Whole,
+    Deleted,
+    /// A member that had lost its log has begun another one.
+    Empty,
 }
 
 impl World {
@@ -168,6 +192,10 @@ impl World {
             history,
             ..Replica::new(ClusterId(0xc1), listed.collect(), file.minor)
         });
+        let named = file.members.iter().zip(&replica.members);
+        let initial_cluster: Vec<_> =
+            named.map(|(entry, listed)| (entry.name().into(), listed.peer_urls.clone())).collect();
+        world.founding = Some(Rc::clone(&replica));
         for (entry, listed) in file.members.iter().zip(&replica.members) {
             let host = world.host(entry.host);
             host.stored = Some(Settings {
@@ -175,7 +203,9 @@ impl World {
                 peer_urls: listed.peer_urls.clone(),
                 client_urls: Urls::observed(&[entry.client_url(NETWORK)]),
                 quota: file.quota_bytes().unwrap_or(DEFAULT_QUOTA),
-                token: None,
+                initial_cluster: initial_cluster.clone(),
+                token: Some(String::new()),
+                forces_new_cluster: false,
             });
             host.data = Some(Data::new(listed.id, Rc::clone(&replica)));
             host.starts_at_boot = true;
@@ -275,6 +305,8 @@ impl World {
         }
         self.drained.clear();
         self.backups.clear();
+        self.strays.clear();
+        (self.was_meddled_with, self.has_idle_clients) = (false, false);
         self.committed = None;
         self.acknowledged = 0;
     }
@@ -290,64 +322,19 @@ impl World {
         }
     }
 
-    /// Starts etcd with the stored settings. The error is why it exits at once.
-    pub fn launch(&mut self, number: u8) -> Result<(), &'static str> {
-        let host = self.host(number);
-        let (settings, minor) = (host.stored.clone().ok_or("etcd is not set up")?, host.installed);
-        host.check_starts()?;
-        if host
-            .defects
-            .iter()
-            .any(|(kind, boots)| *kind != FaultKind::Unmounted || *boots < host.boots)
-        {
-            return Err("its host has a defect");
-        }
-        if host.data.is_none() {
-            let data = self.first_data(&settings, minor)?;
-            self.host(number).data = Some(data);
-        }
-        let takes = if std::mem::take(&mut self.starts_slowly) { 6 * SECOND } else { START };
-        // Two processes of a member never have the same start time, nor times exactly a second apart.
-        self.now += Duration::from_millis(7);
-        let (started_at, ready_at) = (self.now, self.now + takes);
-        let (has_served, leader, stands_since) = (false, None, None);
-        self.host(number).process = Some(Process {
-            minor,
-            settings,
-            started_at,
-            ready_at,
-            has_served,
-            leader,
-            stands_since,
-            readdressed_at: None,
-        });
-        Ok(())
-    }
-
-    /// The data with which a member begins: that of a new cluster, or the leader's.
-    fn first_data(&self, settings: &Settings, minor: u16) -> Result<Data, &'static str> {
-        if let Some(token) = &settings.token {
-            let (id, cluster) = first_member(&settings.peer_urls, token);
-            let only = ListedMember {
-                id,
-                peer_urls: settings.peer_urls.clone(),
-                ..ListedMember::default()
-            };
-            return Ok(Data::new(id, Rc::new(Replica::new(cluster, vec![only], minor))));
-        }
-        let replica = self.leading().ok_or("no peer answers")?;
-        let own = replica.members.iter().find(|member| member.peer_urls == settings.peer_urls);
-        let own = own.filter(|own| own.name.is_none()).ok_or("it is no new member")?;
-        if !(replica.version..=replica.version + 1).contains(&minor) {
-            return Err("incompatible with current running cluster");
-        }
-        Ok(Data::new(own.id, Rc::clone(replica)))
-    }
-
     /// The host of the leader, if there is one.
     pub fn leader(&self) -> Option<u8> {
+        self.leaders().find(|number| self.hosts[number].data.iter().all(|it| self.is_meant(it)))
+    }
+
+    /// After a wrong repair, there may be several.
+    pub fn leaders(&self) -> impl Iterator<Item = u8> {
         let leads = |(number, host): &(&u8, &Host)| host.leader() == Some(**number);
-        self.hosts.iter().find(leads).map(|(number, _)| *number)
+        self.hosts.iter().filter(leads).map(|(number, _)| *number)
+    }
+
+    fn is_meant(&self, data: &Data) -> bool {
+        !self.strays.contains(&data.replica.cluster)
     }
 
     /// What the leader has committed.
@@ -360,7 +347,9 @@ impl World {
         let on_disks = self
             .hosts
             .values()
-            .filter_map(|host| Some(&host.data.as_ref().or(host.aside.as_ref())?.replica));
+            .filter_map(|host| host.data.as_ref().or(host.aside.as_ref()))
+            .filter(|data| self.is_meant(data))
+            .map(|data| &data.replica);
         self.leading()
             .or_else(|| on_disks.max_by_key(|replica| (replica.generation, replica.end())))
     }
@@ -383,18 +372,44 @@ impl World {
     /// The host that has the data of a member.
     pub fn home(&self, cluster: ClusterId, member: MemberId) -> Option<(u8, &Host)> {
         let has_it = |(_, host): &(&u8, &Host)| {
-            host.data
-                .as_ref()
-                .is_some_and(|data| (data.replica.cluster, data.member) == (cluster, member))
+            host.data.as_ref().is_some_and(|data| {
+                (data.replica.cluster, data.member) == (cluster, member) && !data.is_copy
+            })
         };
         self.hosts.iter().find(has_it).map(|(number, host)| (*number, host))
     }
 
     /// The host that has the data of a member, also if a recovery has renamed it.
     pub fn host_with_data_of(&self, member: MemberId) -> Option<u8> {
-        let has_it =
-            |host: &Host| host.data.iter().chain(&host.aside).any(|data| data.member == member);
+        let has_it = |host: &Host| {
+            host.data.iter().chain(&host.aside).any(|data| data.member == member && !data.is_copy)
+        };
         self.hosts.iter().find(|(_, host)| has_it(host)).map(|(number, _)| *number)
+    }
+
+    /// The host that has the data of a member, or else the one that its peers call.
+    pub fn host_of(&self, member: &ListedMember) -> u8 {
+        let listed_at = host_number(member.peer_urls.first_host());
+        self.host_with_data_of(member.id).unwrap_or(listed_at)
+    }
+
+    pub fn first_cluster(&self) -> Option<ClusterId> {
+        self.founding.as_ref().map(|replica| replica.cluster)
+    }
+
+    /// Whether every member serves, and would come back as a member after a restart.
+    pub fn is_healthy(&self) -> bool {
+        let is_well = |(_, host): (u8, &Host)| {
+            host.leader().is_some() && host.stored.iter().all(|stored| !stored.forces_new_cluster)
+        };
+        self.leading().is_some_and(|replica| {
+            replica.members.iter().all(|it| self.home(replica.cluster, it.id).is_some_and(is_well))
+        })
+    }
+
+    /// A host that nothing has used or named yet.
+    pub fn spare_host(&self) -> u8 {
+        (21..u8::MAX).find(|number| !self.hosts.contains_key(number)).unwrap()
     }
 
     /// Whether a member runs and has a leader.
@@ -432,7 +447,20 @@ impl Host {
 
 impl Data {
     pub fn new(member: MemberId, replica: Rc<Replica>) -> Self {
-        Self { member, format: replica.version, file_size: replica.in_use(), replica }
+        let (format, file_size) = (replica.version, replica.in_use());
+        Self { member, replica, format, file_size, wal: Wal::Whole, is_copy: false }
+    }
+
+    /// What `--force-new-cluster` does at a start.
+    pub fn drop_other_members(&mut self) {
+        let (own, replica) = (self.member, Rc::make_mut(&mut self.replica));
+        replica
+            .removed
+            .extend(replica.members.iter().map(|member| member.id).filter(|id| *id != own));
+        replica.members.retain(|member| member.id == own);
+        replica.members.iter_mut().for_each(|member| member.role = Role::Voter);
+        replica.index += 1;
+        self.is_copy = false;
     }
 }
 

@@ -1,248 +1,156 @@
-//! What a line of help tells a person to do.
+//! What a line of help tells a person to do: under a condition, work by hand, an edit of the file, and a command.
 
-use std::collections::BTreeSet;
+use std::fmt;
 
-use etcdplan::member::Role;
+use etcdplan::finding::Finding;
 use etcdplan::survey::ListedMember;
-use etcdplan::url::Urls;
 
-use crate::help::{Advice, Chore};
-use crate::laws::members;
+use crate::help::Advice;
 use crate::operator::Life;
-use crate::story::{Command, Entry, File, Flags, MINORS, Switch};
-use crate::world::host_number;
+use crate::story::{Command, Entry, File, MINORS};
+use crate::world::{NETWORK, QUOTA, World, host_number};
 
-fn says(help: &str, phrases: &[&str]) -> bool {
-    phrases.iter().any(|phrase| help.contains(phrase))
+/// One help, and what the operator knows while reading it.
+#[derive(Clone, Copy)]
+pub(super) struct Reader<'a> {
+    pub life: &'a Life,
+    pub finding: &'a Finding,
+    pub help: &'a str,
+    /// What "the same command" means.
+    pub command: &'a Command,
+    pub goal: &'a File,
 }
 
-impl Life {
-    /// Everything that one line of help may mean, after this command.
-    pub(super) fn read(&self, help: &str, command: &Command) -> Vec<Advice> {
-        let same = Advice { chore: None, file: self.file.clone(), command: command.clone() };
-        let chores =
-            chores(help).into_iter().map(|chore| Advice { chore: Some(chore), ..same.clone() });
-        let commands = self
-            .commands(help, command)
-            .into_iter()
-            .map(|command| Advice { command, ..same.clone() });
-        let edits = self.edits(help).into_iter().map(|file| Advice { file, ..same.clone() });
-        let means_earlier = says(
-            help,
-            &["its own file and flags", "the same file and flags", "that command again"],
-        );
-        let earlier =
-            self.unfinished.iter().filter(|_| means_earlier).map(|(file, command)| Advice {
-                chore: None,
-                file: file.clone(),
-                command: super::without_until(command.clone()),
-            });
-        let again = says(help, &["again"]).then(|| same.clone());
-        commands.chain(edits).chain(chores).chain(earlier).chain(again).collect()
-    }
+/// A help with words that the operator has not been taught. To skip it would hide what it leads to.
+pub(super) struct Unreadable(String);
 
-    fn commands(&self, help: &str, command: &Command) -> Vec<Command> {
-        let is_change = |flags: &Flags| {
-            flags.defragment.is_empty()
-                && flags.reboot.is_empty()
-                && !flags.has(Switch::FreeSpace)
-                && !flags.has(Switch::Destroy)
-        };
-        let mut change = match command {
-            Command::Apply(flags) if is_change(flags) => flags.clone(),
-            _ => Flags::default(),
-        };
-        let mut all = Vec::new();
-        for switch in [Switch::AllowOutage, Switch::Downgrade, Switch::ForeignBackup] {
-            if help.contains(&format!("--{switch}`")) {
-                all.extend(map_flags(command, |flags| flags.with(switch)));
-                change = change.with(switch);
-            }
-        }
-        if let Some(names) = self.names_after("--restart ", help) {
-            all.push(Command::Apply(Flags {
-                restart: merged(&change.restart, &names),
-                ..change.clone()
-            }));
-        }
-        if let Some(names) = self.names_after("--replace ", help) {
-            change.restart.retain(|name| !names.contains(name));
-            all.push(Command::Apply(Flags { replace: merged(&change.replace, &names), ..change }));
-        }
-        let lost = self.names_after("--lost ", help).filter(|_| !help.contains("leave out"));
-        if let Some(names) = lost.filter(|names| names.iter().all(|name| self.is_lost(name))) {
-            all.extend(map_flags(command, |flags| Flags {
-                lost: merged(&flags.lost, &names),
-                ..flags
-            }));
-        }
-        let recovery =
-            if let Command::Recover(flags) = command { flags.clone() } else { Flags::default() };
-        let whole = [
-            (&["--free-space"][..], Command::Apply(Flags::default().with(Switch::FreeSpace))),
-            (&["etcdplan recover"], Command::Recover(Flags::default())),
-            (&["--backup"], Command::Recover(recovery.with(Switch::Backup))),
-            (
-                &["plan again", "etcdplan plan -f FILE`", "apply again", "apply the file"],
-                Command::Apply(Flags::default()),
-            ),
-        ];
-        all.extend(
-            whole
-                .into_iter()
-                .filter(|(phrases, _)| says(help, phrases))
-                .map(|(_, command)| command),
-        );
-        all
-    }
+/// The help asks for something that cannot be done, or that is done already.
+pub(super) struct NothingToDo;
 
-    fn edits(&self, help: &str) -> Vec<File> {
-        let (file, mut all) = (&self.file, Vec::new());
-        if says(help, &["`cluster.version`", "one minor version at a time", "restore it with etcd"])
+/// "Do this; if that holds, do the other" are two helps.
+pub(super) fn clauses(help: &str) -> Vec<&str> {
+    let help = help.trim_start_matches("then ");
+    let second = ["; if ", "; only if ", "; otherwise "].iter().find_map(|words| help.find(words));
+    second.map_or(vec![help], |at| vec![&help[..at], &help[at + 2..]])
+}
+
+impl<'a> Reader<'a> {
+    /// `None`: this help does not apply.
+    pub(super) fn read(self) -> Result<Option<Advice>, Unreadable> {
+        if !self.condition().ok_or_else(|| self.unreadable())? {
+            return Ok(None);
+        }
+        if self.says(&["its own file and flags", "the same file and flags", "that command again"]) {
+            return Ok(self.earlier_command().map(|(file, command)| Advice::new(&file, command)));
+        }
+        let (Ok(file), Ok(chores)) = (self.edited_file(), self.chores()) else { return Ok(None) };
+        let command = self.named_command();
+        if file.is_none()
+            && chores.is_empty()
+            && command.is_none()
+            && !self.says(&["again", "its lock expires", "command below"])
         {
-            all.extend(
-                self.versions_in(help)
-                    .into_iter()
-                    .filter(|minor| *minor != file.minor)
-                    .map(|minor| File { minor, ..file.clone() }),
-            );
+            return Err(self.unreadable());
         }
-        let as_it_is = [
-            "only that change",
-            "to a host in the file",
-            "into the file until",
-            "correct its address",
-            "exactly the members",
-            "where its data is",
-        ];
-        if says(help, &as_it_is) {
-            all.extend(self.file_as_it_is());
-        }
-        if help.contains("until the other members have joined") {
-            let members = file.members.iter().copied().filter(|entry| !entry.is_learner).collect();
-            all.push(File { members, ..file.clone() });
-        }
-        if help.contains("data: inPlace") {
-            let has_data = |entry: &Entry| {
-                self.world.hosts.get(&entry.host).is_some_and(|host| host.data.is_some())
-            };
-            let members = file
-                .members
-                .iter()
-                .map(|entry| Entry { stays_in_place: has_data(entry), ..*entry });
-            all.push(File { members: members.collect(), ..file.clone() });
-        }
-        if let Some((_, rest)) = help.split_once("ETCD_QUOTA_BACKEND_BYTES: \"") {
-            let bytes: u64 = rest.split('"').next().unwrap().parse().unwrap();
-            all.push(File { quota: Some(bytes.div_ceil(1 << 24)), ..file.clone() });
-        }
-        all
+        let file = file.unwrap_or_else(|| self.life.file.clone());
+        let command = command.unwrap_or_else(|| self.command.clone());
+        Ok(Some(Advice { chores, file, command, sets_quota: self.says(&[QUOTA]) }))
     }
 
-    /// The minor versions that a help names, or else those that the cluster has to do with.
-    fn versions_in(&self, help: &str) -> Vec<u16> {
-        let named: Vec<_> = MINORS.filter(|minor| help.contains(&format!(" 3.{minor}"))).collect();
-        let Some(replica) = self.world.newest().filter(|_| named.is_empty()) else { return named };
-        let is_in_use = |minor: &u16| {
-            *minor == replica.version
-                || replica.downgrade.is_some_and(|(to, _)| [to, to + 1].contains(minor))
-                || members(&self.world)
-                    .any(|(_, host)| host.process.iter().any(|process| process.minor == *minor))
-        };
-        MINORS.filter(is_in_use).collect()
+    /// The command that has not finished, with its file, unless that is what the operator has just tried.
+    pub(super) fn earlier_command(self) -> Option<(File, Command)> {
+        let (file, command) = self.life.unfinished.clone()?;
+        let command = super::without_until(command);
+        (file != self.life.file || command != *self.command).then_some((file, command))
     }
 
-    /// The names after a flag. `NAME` stands for the members that are down.
-    fn names_after(&self, flag: &str, help: &str) -> Option<Vec<String>> {
-        let names = help.split_once(flag)?.1.split(['`', ' ']).next()?;
-        if names != "NAME" {
-            return Some(names.split(',').map(str::to_owned).collect());
-        }
-        let down = members(&self.world).filter(|(_, host)| host.process.is_none());
-        Some(
-            down.filter_map(|(member, _)| Some(member.name.as_ref()?.to_string()))
-                .collect::<Vec<_>>(),
-        )
-        .filter(|names| !names.is_empty())
+    pub(super) fn says(self, phrases: &[&str]) -> bool {
+        phrases.iter().any(|phrase| self.help.contains(phrase))
     }
 
-    /// An honest operator calls a member lost only if no host has its data.
-    fn is_lost(&self, name: &str) -> bool {
-        members(&self.world).all(|(member, _)| {
-            member.name.as_deref() != Some(name) && member.id.to_string() != name
+    pub(super) fn words(self) -> impl Iterator<Item = &'a str> {
+        self.help.split(|c: char| !c.is_ascii_alphanumeric())
+    }
+
+    pub(super) const fn world(self) -> &'a World {
+        &self.life.world
+    }
+
+    /// The minor version that the help names.
+    pub(super) fn minor(self) -> Option<u16> {
+        MINORS.into_iter().find(|minor| self.help.contains(&format!(" 3.{minor}")))
+    }
+
+    /// The members that the help names, or else those of its finding.
+    pub(super) fn members(self) -> Vec<&'a ListedMember> {
+        // A recovery also names those that only an old disk or a backup lists.
+        let world = self.world();
+        let on_disks = world.hosts.values().flat_map(|host| host.data.iter().chain(&host.aside));
+        let older =
+            on_disks.map(|data| &data.replica).chain(world.backups.iter().rev().map(|it| &it.1));
+        let all: Vec<_> =
+            world.newest().into_iter().chain(older).flat_map(|it| &it.members).collect();
+        self.named(|word| {
+            all.iter().copied().find(|member| {
+                let entry = self.life.file.members.iter().find(|entry| entry.name() == word);
+                let is_entry = |host| host == host_number(member.peer_urls.first_host());
+                let has_name = match &member.name {
+                    Some(name) => **name == *word,
+                    None => entry.is_some_and(|entry| is_entry(entry.host)),
+                };
+                has_name || member.id.to_string() == word
+            })
         })
     }
 
-    /// The file with the members that the cluster has, each on the host that has its data.
-    pub(super) fn file_as_it_is(&self) -> Option<File> {
-        let replica = self.world.newest()?;
-        let entry = |member: &ListedMember| {
-            let listed_at = host_number(member.peer_urls.first_host());
-            let host = self.world.host_with_data_of(member.id).unwrap_or(listed_at);
-            let number = if host > 20 { host } else { host % 10 };
-            let port = |urls: &Urls| urls.iter().next()?.port();
-            let (usual, is_learner) = (Entry::new(number), member.role == Role::Learner);
-            let client_port = port(&member.client_urls).unwrap_or(usual.client_port);
-            Some(Entry {
-                host,
-                peer_port: port(&member.peer_urls)?,
-                client_port,
-                is_learner,
-                ..usual
-            })
+    /// The hosts that the help or its finding names, or else those of the members that it names.
+    pub(super) fn hosts(self) -> Vec<u8> {
+        let (entries, world) = (&self.life.file.members, self.world());
+        let address = |word: &str| -> Option<u8> {
+            word.strip_prefix(NETWORK)?.strip_prefix('.')?.parse().ok()
         };
-        let mut members: Vec<_> = replica.members.iter().filter_map(entry).collect();
-        members.sort_by_key(|entry| entry.number);
-        members.dedup_by_key(|entry| entry.number);
-        members.iter().any(|entry| !entry.is_learner).then(|| File { members, ..self.file.clone() })
+        let ways: [&dyn Fn() -> Vec<u8>; 4] = [
+            &|| self.named_between(|c| c == '`', address),
+            &|| self.members().into_iter().map(|member| world.host_of(member)).collect(),
+            &|| self.named(|word| Some(entries.iter().find(|entry| entry.name() == word)?.host)),
+            &|| self.named(address),
+        ];
+        ways.iter().map(|way| way()).find(|hosts| !hosts.is_empty()).unwrap_or_default()
+    }
+
+    fn named<T: PartialEq>(self, find: impl Fn(&str) -> Option<T>) -> Vec<T> {
+        self.named_between(|c| !c.is_ascii_alphanumeric() && c != '.', find)
+    }
+
+    /// What the first of the help, the message and the details names that names anything.
+    fn named_between<T: PartialEq>(
+        self,
+        is_border: fn(char) -> bool,
+        find: impl Fn(&str) -> Option<T>,
+    ) -> Vec<T> {
+        let details: Vec<_> = self.finding.details.iter().map(|line| line.as_str()).collect();
+        let texts = [self.help, self.finding.message.as_str(), &details.join(" ")];
+        let names_its_own =
+            self.words().any(|word| word.parse::<Entry>().is_ok_and(|it| it.name() == word));
+        let mut found = Vec::new();
+        for text in &texts[..if names_its_own { 1 } else { texts.len() }] {
+            for word in text.split(is_border) {
+                found.extend(find(word).filter(|thing| !found.contains(thing)));
+            }
+            if !found.is_empty() {
+                break;
+            }
+        }
+        found
+    }
+
+    fn unreadable(self) -> Unreadable {
+        Unreadable(self.help.replace(|c: char| c.is_ascii_digit(), ""))
     }
 }
 
-fn chores(help: &str) -> Vec<Chore> {
-    let starts = [
-        "start the members that are down",
-        "bring back",
-        "bring every member back",
-        "start it",
-        "on its host with etcd",
-        "where its data is",
-    ];
-    let clears = [
-        "move it away",
-        "data away",
-        "data directory",
-        "to another place",
-        "stop its process",
-        "end its process",
-        "stop its etcd",
-    ];
-    let chores = [
-        (&["`--endpoints`"][..], Chore::PassEndpoints),
-        (&starts, Chore::StartStoppedMembers),
-        (&clears, Chore::ClearForeignData),
-        (&["`cluster.id`"], Chore::NameCluster),
-        (&["delete these ids"], Chore::ForgetClusterId),
-    ];
-    // Once the faults have ended, the only cause that etcd's log can show is the installed version.
-    let leaves_version_open =
-        says(help, &["correct the cause", "in its log", "etcd's log", "the etcd of the file"]);
-    let minors = MINORS
-        .rev()
-        .filter(|minor| leaves_version_open || help.contains(&format!("install etcd 3.{minor}")));
-    let named =
-        chores.into_iter().filter(|(phrases, _)| says(help, phrases)).map(|(_, chore)| chore);
-    named.chain(minors.map(Chore::Install)).collect()
-}
-
-pub(super) fn map_flags(command: &Command, change: impl FnOnce(Flags) -> Flags) -> Option<Command> {
-    match command {
-        Command::Apply(flags) | Command::Plan(flags) => Some(Command::Apply(change(flags.clone()))),
-        Command::Recover(flags) => Some(Command::Recover(change(flags.clone()))),
-        Command::ApplySaved(_) | Command::Backup | Command::Status | Command::Help => None,
+impl fmt::Display for Unreadable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the operator cannot read \"{}\"", self.0)
     }
-}
-
-fn merged(names: &[String], more: &[String]) -> Vec<String> {
-    let all: BTreeSet<_> = names.iter().chain(more).cloned().collect();
-    if all.contains("all") { vec!["all".to_owned()] } else { all.into_iter().collect() }
 }

@@ -28,6 +28,12 @@ pub enum Exemption {
     RemovalGoesFirst,
     /// Neither at the review nor now has the cluster a record of the member's old value.
     OldValueIsUnrecorded,
+    /// Before `doctor` was asked, a member that had lost its log has elected a leader without some writes. `doctor` says
+    /// so and has the data renamed, but offers no way to keep it instead.
+    LostByAnEarlierElection,
+    /// A member has begun again on an empty disk, and the host with the last writes is off. The advice starts a stale
+    /// member, which the empty one elects, and nothing says that those writes are lost.
+    AnEmptyMemberVotes,
 }
 
 impl Judge {

@@ -86,6 +86,15 @@ pub(super) fn load(file: &File, site: &Site) -> Topology {
             "{ kind: exec, exec: { start: [o], stop: [o], restart: [o], moveData: [o], wipe: [o], check: [o], putAside: [o], restore: [o] } }"
         }
     };
+    load_with(file, site, driver)
+}
+
+/// `doctor` reads the hosts over ssh, whatever driver the file has.
+pub(super) fn load_over_ssh(file: &File, site: &Site) -> Topology {
+    load_with(file, site, "{ kind: ssh }")
+}
+
+fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
     let backup = if site.policies.contains(&Policy::Backup) { ", backupDir: backups" } else { "" };
     let text = format!(
         "apiVersion: etcdplan/v1\ncluster: {{ name: life, version: \"{}\" }}\ndriver: {driver}\n\

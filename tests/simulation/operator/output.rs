@@ -13,6 +13,8 @@ pub struct Output {
     /// `None`: it was killed.
     pub exit: Option<Exit>,
     pub findings: Vec<Finding>,
+    /// Those of the findings that a run has ended with.
+    pub at_the_end: Vec<Finding>,
     pub lines: Vec<String>,
     pub has_acted: bool,
     /// No step is left.

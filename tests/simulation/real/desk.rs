@@ -85,6 +85,7 @@ impl Desk {
             Command::Backup => self.etcdplan("backup -f life.yaml --out backups"),
             Command::Status => self.etcdplan("status -f life.yaml"),
             Command::Help => unreachable!("it is replaced by what the help says"),
+            Command::Doctor => unreachable!("it is left out"),
         };
         // Lines are wrapped, and only findings keep their backticks.
         let words: Vec<_> = self.outcome.printed.split_whitespace().collect();

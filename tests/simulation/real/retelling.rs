@@ -9,10 +9,16 @@ use crate::story::{
 pub fn retell(story: &Story) -> (Story, Vec<&'static str>) {
     let site = Site { driver: Driver::Process, ..story.site.clone() };
     let mut retold = Story { file: story.file.clone(), site, lines: Vec::new() };
-    let (mut life, mut left_out) = (Life::new(&retold), Vec::new());
+    let mut left_out = Vec::new();
+    for entry in retold.file.members.iter_mut().filter(|entry| entry.has_tls) {
+        entry.has_tls = false;
+        left_out.push("the TLS of a member: these servers have no certificates");
+    }
+    let mut life = Life::new(&retold);
     for line in &story.lines {
         let lines = match line {
             Line::Fault(Fault { kind: FaultKind::NoHash, .. }) => Err(NO_HASH),
+            Line::Repair(_) | Line::Run(Command::Doctor, _) => Err(BY_HAND),
             Line::Run(command, mishap) => {
                 let obstacle = mishap.and_then(obstacle);
                 left_out.extend(obstacle);
@@ -31,6 +37,9 @@ pub fn retell(story: &Story) -> (Story, Vec<&'static str>) {
     }
     (retold, left_out)
 }
+
+const BY_HAND: &str =
+    "a repair by hand, or `doctor`: these hosts have no settings that ssh could read";
 
 const NO_HASH: &str = "the fault no-hash: no setting makes etcd refuse only that request";
 

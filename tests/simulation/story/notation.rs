@@ -1,6 +1,6 @@
 //! Writes a story as text, and reads it back.
 
-use crate::story::{Blow, Command, Entry, Fault, File, Flags, Line, Mishap, Site, Story};
+use crate::story::{Blow, Command, Entry, Fault, File, Flags, Line, Mishap, Repair, Site, Story};
 use std::fmt::{self, Display};
 use std::str::FromStr;
 
@@ -24,6 +24,9 @@ impl Display for Story {
         if self.site.stops_slowly {
             f.write_str(" stops=slow")?;
         }
+        if self.site.has_idle_clients {
+            f.write_str(" clients=idle")?;
+        }
         self.lines.iter().try_for_each(|line| write!(f, "\n{line}"))
     }
 }
@@ -45,6 +48,7 @@ impl FromStr for Story {
                     site.policies = list.split(',').map(parsed).collect::<Result<_, _>>()?;
                 }
                 Some(("stops", "slow")) => site.stops_slowly = true,
+                Some(("clients", "idle")) => site.has_idle_clients = true,
                 _ => file.push(word),
             }
         }
@@ -90,6 +94,7 @@ impl Display for Entry {
             (self.host != usual.host, format!("@{}", self.host)),
             (self.peer_port != usual.peer_port, format!(":{}", self.peer_port)),
             (self.client_port != usual.client_port, "+".to_owned()),
+            (self.has_tls, "/tls".to_owned()),
             (self.copies, "/copy".to_owned()),
             (self.is_learner, "/learner".to_owned()),
             (self.stays_in_place, "/inPlace".to_owned()),
@@ -115,7 +120,7 @@ impl FromStr for Entry {
             entry.client_port = 2479;
         }
         (entry.copies, entry.is_learner) = (word.contains("/copy"), word.contains("/learner"));
-        entry.stays_in_place = word.contains("/inPlace");
+        (entry.has_tls, entry.stays_in_place) = (word.contains("/tls"), word.contains("/inPlace"));
         Ok(entry)
     }
 }
@@ -129,6 +134,7 @@ impl Display for Line {
                 write!(f, "{command} ! {blow} {moment} {target} {nth}")
             }
             Self::Fault(fault) => fault.fmt(f),
+            Self::Repair(Repair { kind, host }) => write!(f, "{kind} {host}"),
             Self::Erase => f.write_str("erase"),
         }
     }
@@ -146,6 +152,11 @@ impl FromStr for Line {
         }
         if let Ok(fault) = text.parse() {
             return Ok(Self::Fault(fault));
+        }
+        if let Some((kind, host)) = text.split_once(' ')
+            && let Ok(kind) = kind.parse()
+        {
+            return Ok(Self::Repair(Repair { kind, host: parsed(host)? }));
         }
         let Some((command, mishap)) = text.split_once(" ! ") else {
             return Ok(Self::Run(text.parse()?, None));
@@ -169,6 +180,7 @@ impl Display for Command {
             Self::Backup => f.write_str("backup"),
             Self::Status => f.write_str("status"),
             Self::Help => f.write_str("help"),
+            Self::Doctor => f.write_str("doctor"),
         }
     }
 }
@@ -186,6 +198,7 @@ impl FromStr for Command {
             "backup" => Self::Backup,
             "status" => Self::Status,
             "help" => Self::Help,
+            "doctor" => Self::Doctor,
             _ => return Err(format!("cannot read `{text}`")),
         })
     }

@@ -374,10 +374,9 @@ impl Etcd for Client {
                 replica.ok_or_else(|| Finding::not_yet("E0441", "the lock cannot be taken"))?;
             let (taken_at, taken_in) = (state.world.now, replica.cluster);
             if replica.lock.is_some_and(|lock| lock.taken_in == taken_in) {
-                return Ok(LockAttempt::Held(Finding::not_yet(
-                    "E0440",
-                    "another apply is running",
-                )));
+                let held = Finding::not_yet("E0440", "another apply is running")
+                    .help("if the other apply has crashed, its lock expires within 15s");
+                return Ok(LockAttempt::Held(held));
             }
             state.judge.has_locked();
             if !state.world.has_room() {

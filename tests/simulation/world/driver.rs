@@ -12,9 +12,9 @@ use etcdplan::internal::{
     check_before_start, check_disks_are_empty, check_owner, review_findings,
 };
 use etcdplan::machines::Script;
-use etcdplan::member::{ClusterId, Health, MemberId, Name, Role};
+use etcdplan::member::{ClusterId, Health, MemberId, Name};
 use etcdplan::observation::Observation;
-use etcdplan::survey::{Disk, DiskState, ListedMember, Log};
+use etcdplan::survey::{Disk, DiskState, Flaw, ListedMember, Log};
 use etcdplan::text::Text;
 use etcdplan::topology::Topology;
 use etcdplan::url::Urls;
@@ -24,7 +24,9 @@ use crate::scene::{Failed, Scene, State};
 use crate::story::{Driver, HookKind, release};
 use crate::world::QUOTA;
 use crate::world::quota_in_effect;
-use crate::world::{Data, Host, Power, Replica, SECOND, Settings, World, host_number};
+use crate::world::{
+    Data, Host, NETWORK, Power, Replica, SECOND, Settings, Wal, World, host_number,
+};
 
 /// How long a driver waits for a program that hangs.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -40,7 +42,7 @@ fn failed(problem: &str) -> Finding {
 
 fn foreign_data(number: u8) -> Finding {
     failed("the directory has the data of another member")
-        .help(format!("if nobody needs that data, move it away on host {number}"))
+        .help(format!("if nobody needs that data, move it away on `{NETWORK}.{number}`"))
 }
 
 impl World {
@@ -54,7 +56,11 @@ impl World {
     }
 
     fn inspect(&mut self, address: &str) -> Result<Option<Inspection>, Finding> {
+        let is_probed = self.was_meddled_with;
         let host = self.reach(address)?;
+        if is_probed && host.is_data_hidden() {
+            return Ok(None);
+        }
         let (state, data) = match (&host.process, &host.data, &host.aside) {
             (Some(_), Some(data), _) => (DiskState::Runs, data),
             (None, Some(data), _) => (DiskState::Stopped, data),
@@ -66,11 +72,18 @@ impl World {
             terms: (*replica.terms).clone(),
             last: replica.index,
             committed: replica.index,
-            beginning: None,
+            beginning: replica.beginning().filter(|_| data.wal == Wal::Whole),
         };
         let lists = [replica.members.clone(), replica.members.clone()];
-        let disk =
-            Disk { member: data.member, cluster: replica.cluster, state, flaw: None, log, lists };
+        let flaw = match data.wal {
+            Wal::Whole => None,
+            _ if replica.members.is_empty() => Some(Flaw::LostData),
+            _ => Some(Flaw::LostLog),
+        };
+        // Only the WAL has the ids.
+        let ids = (data.wal != Wal::Deleted).then_some((data.member, replica.cluster));
+        let (member, cluster) = ids.unwrap_or_default();
+        let disk = Disk { member, cluster, state, flaw, log, lists };
         let revision = Some(replica.revision());
         Ok(Some(Inspection {
             disk,
@@ -110,7 +123,7 @@ impl World {
         {
             host.data.take_if(is_removed);
         }
-        if host.data.as_ref().is_some_and(|data| !is_own(job, data)) {
+        if host.data.as_ref().is_some_and(|data| !is_own(job, data) && data.wal != Wal::Deleted) {
             return Err(foreign_data(number));
         }
         if driver == Driver::Process {
@@ -208,6 +221,7 @@ impl World {
             lock: old.lock,
             downgrade: old.downgrade,
             writes: old.writes,
+            authors: Rc::clone(&old.authors),
             history: old.history,
             // An earlier plan has given those writes up, and was interrupted before its data served.
             may_lack_writes: may_lack_writes || old.may_lack_writes,
@@ -234,12 +248,10 @@ fn force_new_cluster(host: &mut Host, job: &Job, may_lack_writes: bool) -> Resul
     if host.process.is_some() {
         return Err(failed("a process is still using the data"));
     }
-    let (own, replica) = (data.member, Rc::make_mut(&mut data.replica));
-    replica.removed.extend(replica.members.iter().map(|member| member.id).filter(|id| *id != own));
-    replica.members.retain(|member| member.id == own);
-    replica.members.iter_mut().for_each(|member| member.role = Role::Voter);
+    data.drop_other_members();
+    let replica = Rc::make_mut(&mut data.replica);
     (replica.may_lack_writes, replica.has_alarm) = (may_lack_writes, false);
-    (replica.generation, replica.index) = (replica.generation + 1, replica.index + 1);
+    replica.generation += 1;
     replica.forced_by.clone_from(&job.plan);
     Ok(())
 }
@@ -273,8 +285,8 @@ fn check_program(job: &Job, host: &Host) -> Result<(), Finding> {
 pub fn settings(job: &Job, host: &Host, driver: Driver) -> Settings {
     let all = job.settings();
     let urls = |name: &str| Urls::observed(&[&all[name]]);
-    let is_alone =
-        all["ETCD_INITIAL_CLUSTER_STATE"] == "new" && !all["ETCD_INITIAL_CLUSTER"].contains(',');
+    let is_new = all["ETCD_INITIAL_CLUSTER_STATE"] == "new";
+    let listed = all["ETCD_INITIAL_CLUSTER"].split(',').filter_map(|member| member.split_once('='));
     Settings {
         name: all["ETCD_NAME"].as_str().into(),
         peer_urls: urls("ETCD_INITIAL_ADVERTISE_PEER_URLS"),
@@ -283,7 +295,9 @@ pub fn settings(job: &Job, host: &Host, driver: Driver) -> Settings {
             (None, Some(stored)) if driver == Driver::Exec && !job.is_new() => stored.quota,
             (given, _) => quota_in_effect(given),
         },
-        token: is_alone.then(|| all.get("ETCD_INITIAL_CLUSTER_TOKEN").cloned().unwrap_or_default()),
+        initial_cluster: listed.map(|(name, url)| (name.into(), Urls::observed(&[url]))).collect(),
+        token: is_new.then(|| all.get("ETCD_INITIAL_CLUSTER_TOKEN").cloned().unwrap_or_default()),
+        forces_new_cluster: host.stored.as_ref().is_some_and(|stored| stored.forces_new_cluster),
     }
 }
 
@@ -368,7 +382,13 @@ impl Hosts for Machines {
         for entry in &topology.members {
             match self.0.with(|state| state.world.inspect(entry.peer_urls.first_host())) {
                 Ok(found) => _ = all.inspections.insert(entry.name.clone(), found),
-                Err(failure) => all.failures.push(failure),
+                Err(failure) => {
+                    all.failures.push(failure);
+                    // The hosts of these lives are read as over ssh.
+                    if self.0.with(|state| state.world.was_meddled_with) {
+                        all.add_unreachable(entry.name.clone());
+                    }
+                }
             }
         }
         all
@@ -380,7 +400,9 @@ impl Hosts for Machines {
             findings.extend(check_disks_are_empty(plan, &self.inspect_disks(&plan.topology).await));
         }
         for job in Job::all(plan).iter().filter(|job| starts(job)) {
-            if job.live.as_ref().is_some_and(|live| live.health == Health::Dead) {
+            if job.live.as_ref().is_some_and(|live| live.health == Health::Dead)
+                && !plan.moves_data_of(job)
+            {
                 findings.extend(check_before_start(job, async { self.inspected(job) }).await.err());
             }
             if matches!(job.task, HostTask::Restart { .. }) && !plan.awaits_install(job) {
@@ -389,7 +411,10 @@ impl Hosts for Machines {
         }
         // A review takes longer than the rest of a command, so sound worlds go without.
         self.0.with(|state| {
-            if state.world.hosts.values().any(|host| !host.defects.is_empty()) {
+            if state.world.was_meddled_with {
+                let facts = state.world.facts_of_all(&plan.topology, Some(&plan.base));
+                findings.extend(review_findings(plan, &facts));
+            } else if state.world.hosts.values().any(|host| !host.defects.is_empty()) {
                 findings.extend(review_findings(plan, &state.world.facts(plan)));
             }
         });

@@ -1,10 +1,14 @@
 //! What a probe finds on the simulated hosts, in the JSON of a recording.
 
+mod reports;
+
 use etcdplan::internal::{Document, HostFacts, Job};
 use serde_json::{Value, json};
 
 use crate::story::{FaultKind, release};
 use crate::world::{Host, Power, World, host_number};
+
+const SETTINGS: &str = "/etc/etcd.env";
 
 impl World {
     /// The facts of each host that is on, and that a job of the plan works on.
@@ -30,19 +34,15 @@ impl World {
 impl Host {
     fn facts(&self, address: &str) -> Value {
         let has = |defect| self.defects.contains_key(&defect);
-        let place = json!({ "file": "/etc/etcd.env", "syntax": "environmentFile" });
-        let setting =
-            |value: &str| json!({ "value": value, "file": "/etc/etcd.env", "place": place });
+        let place = place();
         let count = if has(FaultKind::BadSetting) { "10k" } else { "10000" };
         let free = if has(FaultKind::FullDisk) { 0 } else { 1 << 30 };
         let disk = json!({ "mountPoint": "/", "device": 1, "freeKiB": free, "reservedKiB": 0, "isReadOnly": has(FaultKind::ReadOnly) });
         let mount = json!({ "point": "/data", "file": "/etc/fstab", "source": "/dev/sdb", "isMounted": !has(FaultKind::Unmounted), "atBoot": "mounts" });
-        let is_hidden =
-            self.defects.get(&FaultKind::Unmounted).is_some_and(|boots| *boots < self.boots);
         let owner = self
             .data
             .as_ref()
-            .filter(|_| !is_hidden)
+            .filter(|_| !self.is_data_hidden())
             .map(|data| json!({ "member": data.member, "cluster": data.replica.cluster }));
         json!({
             "machine": { "name": address },
@@ -62,4 +62,12 @@ impl Host {
             "readiness": { "version": release(self.installed), "freeKiB": free, "fileSystems": { "/data": disk } },
         })
     }
+}
+
+fn place() -> Value {
+    json!({ "file": SETTINGS, "syntax": "environmentFile" })
+}
+
+fn setting(value: &str) -> Value {
+    json!({ "value": value, "file": SETTINGS, "place": place() })
 }

@@ -36,6 +36,8 @@ pub struct Replica {
     pub lock: Option<Lock>,
     /// How many acknowledged writes it holds.
     pub writes: u64,
+    /// When the leader was elected that has taken the writes from each number on.
+    pub authors: Rc<BTreeMap<u64, Duration>>,
     /// Whether the plan that restored it has said that writes may be lost.
     pub may_lack_writes: bool,
     /// The bytes that a compaction would free.
@@ -65,6 +67,7 @@ impl Replica {
             keys: Rc::default(),
             lock: None,
             writes: 0,
+            authors: Rc::default(),
             may_lack_writes: false,
             history: 0,
             compacted: None,
@@ -78,6 +81,21 @@ impl Replica {
 
     pub const fn revision(&self) -> u64 {
         self.writes + 1
+    }
+
+    /// What tells a write from the one that has the same number in another history.
+    pub fn author_of(&self, write: u64) -> Option<Duration> {
+        let author = self.authors.range(..=write).next_back();
+        author.filter(|_| write <= self.writes).map(|(_, author)| *author)
+    }
+
+    pub fn has_all_writes_of(&self, other: &Self) -> bool {
+        other.writes == 0 || self.author_of(other.writes) == other.author_of(other.writes)
+    }
+
+    /// The index and the checksum of the first write.
+    pub fn beginning(&self) -> Option<(u64, u32)> {
+        Some((5, u32::try_from(self.author_of(1)?.as_millis()).unwrap()))
     }
 
     pub const fn in_use(&self) -> u64 {
@@ -127,12 +145,17 @@ impl World {
 
     /// Commits a change, if there is a leader.
     pub fn commit<T>(&mut self, change: impl FnOnce(&mut Replica) -> T) -> Option<T> {
-        let leader = self.leader()?;
-        let mut replica = Replica::clone(self.leading()?);
+        self.commit_at(self.leader()?, change)
+    }
+
+    fn commit_at<T>(&mut self, leader: u8, change: impl FnOnce(&mut Replica) -> T) -> Option<T> {
+        let mut replica = Replica::clone(&self.hosts[&leader].data.as_ref()?.replica);
         let answer = change(&mut replica);
         replica.index += 1;
         let replica = Rc::new(replica);
-        self.committed = Some(Rc::clone(&replica));
+        if !self.strays.contains(&replica.cluster) {
+            self.committed = Some(Rc::clone(&replica));
+        }
         for host in self.hosts.values_mut().filter(|host| host.leader() == Some(leader)) {
             let data = host.data.as_mut()?;
             data.file_size = data.file_size.max(replica.in_use());
@@ -166,7 +189,7 @@ impl World {
                 process.leader = Some(to);
             }
         }
-        self.begin_term();
+        self.begin_term(to);
     }
 
     pub(super) fn fill(&mut self) {
@@ -179,7 +202,14 @@ impl World {
         self.write();
     }
 
+    /// Every leader has its clients.
     fn write(&mut self) {
+        if self.has_idle_clients {
+            return;
+        }
+        for other in self.leaders().filter(|it| Some(*it) != self.leader()).collect::<Vec<_>>() {
+            self.commit_at(other, |replica| replica.writes += 1);
+        }
         if self.has_room() {
             self.commit(|replica| replica.writes += 1);
             self.acknowledged += 1;
@@ -200,13 +230,23 @@ impl World {
         }
     }
 
-    /// The running members of the cluster on a host, as far as that host lists them.
+    /// The running members of the cluster on a host, as far as that host lists them. Nobody calls a copy of a member, and
+    /// logs that begin differently never agree.
     fn peers(&self, of: u8) -> impl Iterator<Item = (u8, Role)> {
         let own = self.hosts[&of].data.as_ref().map(|data| &data.replica);
         self.hosts.iter().filter_map(move |(number, host)| {
             let (own, data) = (own?, host.data.as_ref()?);
-            let takes_part =
-                host.process.as_ref()?.ready_at <= self.now && data.replica.cluster == own.cluster;
+            let is_apart = || {
+                self.was_meddled_with
+                    && own
+                        .beginning()
+                        .zip(data.replica.beginning())
+                        .is_some_and(|(own, other)| own != other)
+            };
+            let takes_part = host.process.as_ref()?.ready_at <= self.now
+                && data.replica.cluster == own.cluster
+                && !data.is_copy
+                && !is_apart();
             Some((*number, own.member(data.member).filter(|_| takes_part)?.role))
         })
     }
@@ -226,7 +266,7 @@ impl World {
         is_voter && votes > own.voters().count() / 2
     }
 
-    /// A member exits when a peer tells it that it was removed.
+    /// A member exits when a peer tells it that it was removed. It does not call a peer that it has removed itself.
     fn end_removed_members(&mut self) {
         let running = || {
             self.hosts.iter().filter_map(|(number, host)| {
@@ -237,26 +277,30 @@ impl World {
             running().any(|(_, peer)| {
                 peer.replica.cluster == own.replica.cluster
                     && peer.replica.removed.contains(&own.member)
+                    && (peer.member == own.member || !own.replica.removed.contains(&peer.member))
             })
         });
         for number in removed.map(|(number, _)| number).collect::<Vec<_>>() {
-            self.host(number).process = None;
+            let host = self.host(number);
+            host.process = None;
+            host.last_words = Some("the member has been permanently removed from the cluster");
         }
     }
 
     fn follow_leaders(&mut self) {
-        let leader = self.leader().filter(|leader| self.has_majority(*leader));
-        let followers: Vec<_> =
-            leader.iter().flat_map(|leader| self.peers(*leader)).map(|(peer, _)| peer).collect();
-        let replica = leader.and_then(|_| self.leading().cloned());
+        let mut followers = BTreeMap::new();
+        for leader in self.leaders().filter(|leader| self.has_majority(*leader)) {
+            let Some(data) = &self.hosts[&leader].data else { continue };
+            followers.extend(
+                self.peers(leader).map(|(peer, _)| (peer, (leader, Rc::clone(&data.replica)))),
+            );
+        }
         for (number, host) in &mut self.hosts {
             let Some((process, data)) = host.process.as_mut().zip(host.data.as_mut()) else {
                 continue;
             };
-            process.leader = leader.filter(|_| followers.contains(number));
-            let Some(replica) = replica.as_ref().filter(|_| process.leader.is_some()) else {
-                continue;
-            };
+            process.leader = followers.get(number).map(|(leader, _)| *leader);
+            let Some((_, replica)) = followers.get(number) else { continue };
             data.replica = Rc::clone(replica);
             data.file_size = data.file_size.max(replica.in_use());
             (process.has_served, process.stands_since) = (true, None);
@@ -275,7 +319,7 @@ impl World {
         {
             let stands = self.hosts[&number].leader().is_none() && self.has_majority(number);
             let (now, is_alone) = (self.now, self.peers(number).count() == 1);
-            let has_leader = self.leader().is_some();
+            let has_leader = self.leader().is_some() && !self.was_meddled_with;
             let Some(process) = &mut self.host(number).process else { continue };
             process.stands_since = stands.then(|| process.stands_since.unwrap_or(now));
             if !process.stands_since.is_some_and(|since| is_alone || now >= since + ELECTION) {
@@ -289,7 +333,7 @@ impl World {
             process.leader = Some(number);
             self.follow_leaders();
             self.check_writes();
-            self.begin_term();
+            self.begin_term(number);
         }
     }
 
@@ -299,7 +343,7 @@ impl World {
         else {
             return;
         };
-        if writes < self.acknowledged && !may_lack_writes {
+        if writes < self.acknowledged && !may_lack_writes && !self.was_meddled_with {
             self.disasters.push("acknowledged writes are lost, and no plan has said so".to_owned());
         }
         self.acknowledged = writes;
@@ -307,9 +351,11 @@ impl World {
     }
 
     /// A new leader gives every lease its full time.
-    fn begin_term(&mut self) {
+    fn begin_term(&mut self, leader: u8) {
         self.renew_lease();
-        self.commit(|replica| {
+        let now = self.now;
+        self.commit_at(leader, |replica| {
+            Rc::make_mut(&mut replica.authors).insert(replica.writes + 1, now);
             let (term, index) = replica.end();
             Rc::make_mut(&mut replica.terms).insert(index + 1, term + 1);
         });
@@ -323,10 +369,10 @@ impl World {
                 (process.leader.and(data.replica.member(data.member))?, &process.settings);
             let differs =
                 listed.name.as_ref() != Some(&own.name) || listed.client_urls != own.client_urls;
-            differs.then(|| (data.member, own.clone()))
+            process.leader.filter(|_| differs).map(|leader| (leader, data.member, own.clone()))
         });
-        for (id, own) in unpublished.collect::<Vec<_>>() {
-            self.commit(|replica| {
+        for (leader, id, own) in unpublished.collect::<Vec<_>>() {
+            self.commit_at(leader, |replica| {
                 let listed = replica.member_mut(id)?;
                 (listed.name, listed.client_urls) = (Some(own.name), own.client_urls);
                 Some(())

@@ -132,8 +132,9 @@ fn read_last_apply(record: &str) -> Option<LastApply> {
 }
 
 /// Adds the cluster version and the disturbances.
-fn add_conditions(seen: &mut Observation, replica: &Replica, answers: &[Answer<'_>]) {
-    let answers = || answers.iter().filter(|answer| replica.member(answer.data.member).is_some());
+fn add_conditions(seen: &mut Observation, replica: &Replica, of_cluster: &[Answer<'_>]) {
+    let answers =
+        || of_cluster.iter().filter(|answer| replica.member(answer.data.member).is_some());
     // Only 3.6 and later report a downgrade and their storage version.
     let shows_downgrade =
         answers().any(|answer| answer.process.minor > 5 && answer.data.replica.downgrade.is_some());
@@ -147,6 +148,11 @@ fn add_conditions(seen: &mut Observation, replica: &Replica, answers: &[Answer<'
         answers().map(|answer| answer.process.minor).min()
     };
     seen.version = minor.map(|minor| Version::new(3, minor, 0));
+    let leaders: BTreeSet<_> =
+        of_cluster.iter().filter_map(|answer| answer.process.leader).collect();
+    if leaders.len() > 1 {
+        seen.disturbances.insert(Disturbance::SecondCluster, "each list has a leader".into());
+    }
     if replica.has_alarm {
         seen.disturbances.insert(Disturbance::NoSpace, "the alarm is active".into());
     }

@@ -1,0 +1,88 @@
+//! What must hold while the operator follows `doctor`, whatever somebody has done to the cluster before.
+
+use std::rc::Rc;
+
+use crate::laws::{Exemption, Judge, Law};
+use crate::operator::Output;
+use crate::story::File;
+use crate::world::{Data, Host, Power, Replica, Wal, World, host_number};
+
+/// What the hosts had when `doctor` was first asked.
+#[derive(Clone, Debug)]
+pub(super) struct Rescue {
+    /// The data on each disk. All its writes were acknowledged.
+    at_stake: Vec<Rc<Replica>>,
+    /// Whether the leader lacked writes of one of its own members.
+    had_lost_writes: bool,
+    /// Whether a member that has forgotten its log could vote for want of a leader, while a host was off.
+    had_empty_voter: bool,
+    has_tls: bool,
+    is_loss_announced: bool,
+}
+
+impl Judge {
+    /// Nobody answers for a cluster on a host that neither the file nor the members name.
+    pub fn begin_rescue(&mut self, world: &World, file: &File) {
+        let listed = world.newest().into_iter().flat_map(|replica| &replica.members);
+        let listed = listed.map(|member| host_number(member.peer_urls.first_host()));
+        let named = listed.chain(file.members.iter().map(|entry| entry.host));
+        let on_disks = named.filter_map(|number| world.hosts.get(&number)?.data.as_ref());
+        let mut settings = world.hosts.values().filter_map(|host| host.stored.as_ref());
+        let had_lost_writes = world.leading().is_some_and(|led| {
+            let homes = led.members.iter().filter_map(|member| world.home(led.cluster, member.id));
+            homes.filter_map(|(_, host)| host.data.as_ref()).any(|data| {
+                data.replica.beginning() == led.beginning()
+                    && data.replica.removed.is_subset(&led.removed)
+                    && !led.has_all_writes_of(&data.replica)
+            })
+        });
+        let is_empty = |data: &Data| {
+            data.wal == Wal::Whole
+                && data.replica.writes == 0
+                && Some(data.replica.cluster) == world.first_cluster()
+        };
+        let had_empty_voter = world.leader().is_none()
+            && world.hosts.values().any(|host| host.power == Power::Off)
+            && world.hosts.values().filter_map(|host| host.data.as_ref()).any(is_empty);
+        self.rescue.get_or_insert(Rescue {
+            at_stake: on_disks.map(|data| Rc::clone(&data.replica)).collect(),
+            had_lost_writes,
+            had_empty_voter,
+            has_tls: settings.all(|settings| settings.has_tls()),
+            is_loss_announced: false,
+        });
+    }
+
+    /// Judges the world after any command.
+    pub fn check_rescue(&mut self, output: &Output, world: &World) {
+        let Some(rescue) = &mut self.rescue else { return };
+        rescue.is_loss_announced |= ["acknowledged writes", "may be lost", "will be lost"]
+            .iter()
+            .any(|it| output.mentions(it));
+        let lacks_tls = |host: &Host| host.process.iter().any(|it| !it.settings.has_tls());
+        let is_lowered = rescue.has_tls && world.hosts.values().any(lacks_tls);
+        self.require(!is_lowered, Law::NoDisaster, "the advice turns TLS off");
+    }
+
+    /// Judges the cluster that the advice has led to.
+    pub fn end_rescue(&mut self, world: &World) {
+        let Some((rescue, kept)) = self.rescue.take().zip(world.leading()) else { return };
+        let has_all =
+            |one: &Rc<Replica>| rescue.at_stake.iter().all(|it| one.has_all_writes_of(it));
+        if has_all(kept) || self.exempts(Exemption::AnEmptyMemberVotes, rescue.had_empty_voter) {
+            return;
+        }
+        self.require(
+            rescue.is_loss_announced,
+            Law::NoDisaster,
+            "the advice loses acknowledged writes, and does not say so",
+        );
+        let holds = !rescue.at_stake.iter().any(has_all)
+            || self.exempts(Exemption::LostByAnEarlierElection, rescue.had_lost_writes);
+        self.require(
+            holds,
+            Law::NoDisaster,
+            "the advice loses acknowledged writes, although one disk had them all",
+        );
+    }
+}
