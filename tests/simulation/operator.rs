@@ -142,7 +142,11 @@ impl Life {
         self.judge.check_rescue(&output, &self.world);
         self.do_what_was_left_to_the_operator(&output);
         if output.has_acted || output.exit.is_none() {
-            self.unfinished = (!output.is_complete).then(|| (self.file.clone(), command.clone()));
+            // No help means that the operator should go on destroying the cluster.
+            if !matches!(command, Command::Apply(flags) if flags.has(Switch::Destroy)) {
+                self.unfinished =
+                    (!output.is_complete).then(|| (self.file.clone(), command.clone()));
+            }
             self.check_id_refuses();
         }
         self.last = Some((command.clone(), output));
