@@ -89,6 +89,12 @@ impl Help {
         (is_own && lead_in.ends_with(": ")).then_some(last)
     }
 
+    /// Whether it offers this command of etcdplan.
+    pub(crate) fn offers(&self, verb: &str) -> bool {
+        matches!(self.offer(), Some(Part::Command { arguments, .. })
+            if arguments.first().is_some_and(|first| first == verb))
+    }
+
     /// The clause that says when it applies, such as "if its data is lost, ". Empty if it always does.
     pub(crate) fn condition(&self) -> String {
         let words = self.to_string();

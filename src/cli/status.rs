@@ -74,7 +74,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             drop_guesses_about_slow_members(&mut verdict, &status.live);
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
-            status.check_advice(&examined.topology, Some(sites), &verdict.incidents);
+            status.check_advice(&examined.topology, Some((sites, &mut verdict)));
             warn_of_hosts(&status.hosts, verdict.risks, console);
         } else {
             status = with_checked_advice(status, topology);
@@ -158,7 +158,7 @@ fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
 fn with_checked_advice(mut status: Status, file: Option<&Topology>) -> Status {
     if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
         let live = &status.live.clone();
-        hosts::with_file_for_advice(file, live, |file| status.check_advice(file, None, &[]));
+        hosts::with_file_for_advice(file, live, |file| status.check_advice(file, None));
     }
     status
 }

@@ -81,8 +81,10 @@ impl HostEvidence {
         let outage = Outage::new(self, file);
         let (faults, waiting) = outage.faults();
         let known = faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != Cause::Unknown);
-        let explained =
-            known.chain(&waiting).filter_map(|(place, _)| place.site.member_id).collect();
+        let explained = known
+            .chain(&waiting)
+            .filter_map(|(place, _)| Some(place.member.as_ref()?.id))
+            .collect();
         let has_a_cause = faults.iter().any(|(_, fault)| !fault.is_vague());
         // The choice of a side decides what every host needs.
         if let Some(split) = outage.split(&faults) {
@@ -170,6 +172,7 @@ impl<'a> Outage<'a> {
     ) -> Self {
         let mut places: Vec<_> =
             reports.iter().map(|report| Place::new(report, file.topology, live, anchor)).collect();
+        Place::merge_doubles(&mut places);
         places.sort_by_key(|place| (place.name.len(), place.name.clone()));
         // A member may have ended since the cluster was observed, and then refuses the connections of its peers.
         let as_it_is = |place: &Place<'_>| {
@@ -204,13 +207,7 @@ impl<'a> Outage<'a> {
     fn faults(&'a self) -> (Faults<'a>, Faults<'a>) {
         let mut faults: Vec<_> =
             self.places.iter().filter_map(|place| Some((place, self.fault(place)?))).collect();
-        // The old address of a member that runs elsewhere is no host of its own.
-        let moved = faults.iter().filter(|(_, fault)| fault.cause == Cause::OtherAddress);
-        let moved: Vec<_> =
-            moved.filter_map(|(place, _)| Some(place.site.data()?.owner?.member)).collect();
-        let has_moved =
-            |place: &Place<'_>| place.site.member_id.is_some_and(|id| moved.contains(&id));
-        let mut waiting: Vec<_> = faults.extract_if(.., |(place, _)| has_moved(place)).collect();
+        let mut waiting = Vec::new();
         // Without a quorum every member that runs complains of the others, and so do both ends of a broken link.
         let is_apart = faults.iter().any(|(_, it)| it.runs && it.cause == Cause::Certificates);
         if (!self.has_quorum() || is_apart) && faults.iter().any(|(_, fault)| !fault.is_vague()) {

@@ -217,9 +217,7 @@ fn complaints<'l>(
 ) -> Vec<Complaint> {
     let gist = |text: &Text| text.as_str().replace(|it: char| it.is_ascii_digit(), "");
     let mut all = Vec::<Complaint>::new();
-    for line in
-        newest_first.filter(|line| line.weight == Weight::Failure || !line.remote.is_empty())
-    {
+    for line in newest_first {
         let (text, about) = (shown(&line.text), line.subjects());
         match all.iter_mut().find(|known| known.about == about && gist(&known.text) == gist(&text))
         {
@@ -269,4 +267,55 @@ fn structured(line: &str) -> Option<JsonLine> {
     };
     let rest: JsonLine = serde_json::from_str(&rest.concat()).unwrap_or_default();
     Some(JsonLine { level: level.to_owned(), msg: msg.to_owned(), ..rest })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(lines: &[&str]) -> EtcdLog {
+        EtcdLog::read(&[lines.join("\n")], &[])
+    }
+
+    #[test]
+    fn the_warnings_of_a_healthy_start_are_left_out() {
+        let log = read(&[
+            r#"{"level":"warn","msg":"simple token is not cryptographically signed"}"#,
+            r#"{"level":"warn","msg":"Running http and grpc server on single port."}"#,
+            "2026-01-02 03:04:05.678901 W | auth: simple token is not cryptographically signed",
+        ]);
+        assert_eq!(log, EtcdLog::default());
+    }
+
+    #[test]
+    fn the_errors_before_a_fatal_one_are_kept() {
+        let log = read(&[
+            r#"{"level":"warn","msg":"failed to get cluster response","error":"no route"}"#,
+            r#"{"level":"fatal","msg":"discovery failed"}"#,
+        ]);
+        assert_eq!(log.messages, ["discovery failed".into()]);
+        assert_eq!(log.earlier, ["failed to get cluster response: no route".into()]);
+    }
+
+    #[test]
+    fn a_repeated_complaint_is_counted_and_says_whom_it_is_about() {
+        let new = |port| {
+            format!(
+                r#"{{"level":"warn","msg":"rejected connection","remote-addr":"10.0.0.9:{port}","error":"valid for 10.0.0.2, not 10.0.0.9","key":"a.b"}}"#
+            )
+        };
+        let old = |port| {
+            format!(
+                r#"2026-01-02 03:04:05.6 I | embed: rejected connection from "10.0.0.9:{port}" (error "valid for 10.0.0.2, not 10.0.0.9")"#
+            )
+        };
+        for lines in [[new(40001), new(40002)], [old(40001), old(40002)]] {
+            let found = read(&[&lines[0], &lines[1]]).complaints;
+            let about = ["10.0.0.2", "10.0.0.9"].map(str::to_owned).into();
+            assert!(
+                matches!(&found[..], [only] if (only.times, &only.about) == (2, &about)),
+                "{found:?}"
+            );
+        }
+    }
 }

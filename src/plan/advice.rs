@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Help, THEN};
+use crate::base::help::{Help, Part, THEN};
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
@@ -114,9 +114,12 @@ impl Advisor<'_> {
                 add_once(&mut finding.details, line);
             }
             for remedy in &obstacle.help {
+                let parts = Help::from(remedy);
+                let is_offer = parts.offer().is_some();
+                // Any other remedy only clears the way for the command.
+                leads_on |=
+                    matches!(parts.offer(), Some(Part::Flag { .. })) || parts.offers("recover");
                 let remedy = offer.continued_by(remedy);
-                let is_offer = Help::from(&remedy).offer().is_some();
-                leads_on |= is_offer;
                 let remedy = format!("{condition}{}", remedy.as_str()).into();
                 match depth.checked_sub(1) {
                     Some(depth) => self.add_checked(finding, remedy, shown, depth),
@@ -170,10 +173,11 @@ fn is_refusal(finding: &Finding) -> bool {
     finding.severity > Severity::Warning
 }
 
-/// The command itself reads the hosts that are missing here.
+/// A refusal that asks for a new recording is about the evidence at hand, which the command gathers itself.
 fn obstacles(plan: &Document) -> Vec<Finding> {
+    let asks_for_evidence = |help: &Text| Help::from(help).offers("observe");
     let refusals = plan.findings.iter().filter(|finding| is_refusal(finding));
-    refusals.filter(|finding| finding.code != code::HOST_NOT_READ).cloned().collect()
+    refusals.filter(|finding| !finding.help.iter().any(asks_for_evidence)).cloned().collect()
 }
 
 /// What an accepted command does that its help does not say.

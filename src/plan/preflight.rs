@@ -386,7 +386,7 @@ impl Reviewer<'_> {
         let Some(site) = self.hosts.of_job(job) else {
             let message =
                 format!("there is no information about {} on `{}`", job.member, job.place().host);
-            return Err(Finding::refusal(code::HOST_NOT_READ, message)
+            return Err(Finding::refusal("E0517", message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`"));
         };
         site.facts().map_err(Clone::clone)

@@ -122,17 +122,22 @@ impl Status {
         }
     }
 
-    /// Plans each command that the helps offer. The `checked` findings have been through that.
+    /// Plans each command that the helps offer, also those of the risks that the hosts show.
     pub(crate) fn check_advice(
         &mut self,
         topology: &Topology,
-        hosts: Option<Hosts>,
-        checked: &[Incident],
+        hosts: Option<(Hosts, &mut HostVerdict)>,
     ) {
-        let evidence = Evidence { hosts, ..self.evidence() };
-        let seen = &Recording { live: self.live.clone(), evidence };
-        for findings in [&mut self.findings, &mut self.warnings] {
-            check_advice(findings, Advisor { topology, seen, refused: None }, checked);
+        let (hosts, verdict) = hosts.unzip();
+        let seen =
+            &Recording { live: self.live.clone(), evidence: Evidence { hosts, ..self.evidence() } };
+        let (incidents, risks) = verdict.map(|it| (it.incidents.as_slice(), &mut it.risks)).unzip();
+        for findings in [&mut self.findings, &mut self.warnings].into_iter().chain(risks) {
+            check_advice(
+                findings,
+                Advisor { topology, seen, refused: None },
+                incidents.unwrap_or_default(),
+            );
         }
     }
 

@@ -196,7 +196,7 @@ fn a_replacement_that_would_be_refused_gives_way_to_its_obstacle() {
     evidence["evidence"]["live"]["disturbances"] = json!({ "NOSPACE": "h1" });
     let told = problems(&evidence);
     assert!(told.contains("`apply --replace h2` is refused: "), "{told}");
-    assert!(!told.contains("FILE --replace h2`"), "{told}");
+    assert!(told.contains("FILE --free-space`") && !told.contains("FILE --replace h2`"), "{told}");
 }
 
 #[test]

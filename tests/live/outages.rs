@@ -166,3 +166,49 @@ echo '{{"level":"fatal","msg":"failed to commit tx","error":"write db: no space 
     assert!(told.contains("[E0529]") && told.contains("because a disk is full"), "{told}");
     sandbox.apply("--restart infra2", 0);
 }
+
+/// infra2 has missed a write when somebody starts it with the flag of a recovery guide.
+#[test]
+#[ignore = "long"]
+fn a_stale_member_that_is_forced_does_not_win() {
+    for program in Program::all() {
+        let sandbox = Sandbox::up(&program);
+        sandbox.etcdctl("put early value");
+        sandbox.desk.run(&format!("status {FILE} --check-data"), 0);
+        sandbox.signal(2, "-TERM");
+        sandbox.etcdctl("put later value");
+        (0..2).for_each(|member| sandbox.signal(member, "-TERM"));
+        let (url, address) = (sandbox.desk.client_url(2), sandbox.desk.address(2));
+        let mut forced = Command::new(&sandbox.desk.etcd);
+        forced.args(["--force-new-cluster", "--name", "infra2", "--data-dir"]);
+        forced
+            .arg(sandbox.path(2, "data"))
+            .stderr(File::create(sandbox.path(2, "etcd.log")).unwrap());
+        forced.args(["--listen-peer-urls", &format!("http://{address}:2380")]);
+        forced.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
+        let mut forced = forced.spawn().unwrap();
+        // Its own writes take it past the revision of the others.
+        for key in ["one", "two", "three"] {
+            let mut put = Command::new(sandbox.desk.etcd.with_file_name("etcdctl"));
+            put.args(["--endpoints", &url, "--command-timeout", "60s", "put", key, "value"]);
+            assert!(put.output().unwrap().status.success());
+        }
+        // A snapshot commits the database.
+        let mut save = Command::new(sandbox.desk.etcd.with_file_name("etcdctl"));
+        save.args(["--endpoints", &url, "snapshot", "save"]).arg(sandbox.path(2, "saved.db"));
+        let (saved, causes) = (save.output(), sandbox.causes());
+        let unconfirmed = sandbox.desk.command(&format!("apply {FILE} --no-input")).output();
+        forced.kill().unwrap();
+        forced.wait().unwrap();
+        assert!(saved.unwrap().status.success());
+        assert_eq!(causes, ["infra0,infra1 split choose"]);
+        let unconfirmed = String::from_utf8(unconfirmed.unwrap().stderr).unwrap();
+        assert!(unconfirmed.contains("W0348"), "{unconfirmed}");
+
+        let data = sandbox.path(2, "data");
+        fs::rename(data.join("member"), data.join("member-of-another-cluster")).unwrap();
+        sandbox.apply("--restart infra0 --restart infra1", 0);
+        assert!(!sandbox.apply("--replace infra2", 0).contains("W0348"));
+        assert!(sandbox.etcdctl("get later").contains("value"));
+    }
+}

@@ -56,7 +56,8 @@ const INCIDENTS: &[Incident] = &[
         says: &["h4 was added", "`ETCD_INITIAL_CLUSTER_STATE` is `new`"],
         breaks: &[
             (1, ADD_H4),
-            (4, "set_variable INITIAL_CLUSTER $(first 1 2 3 4); set_variable INITIAL_ADVERTISE_PEER_URLS https://10.77.0.14:2380; restart"),
+            (4, "set_variable INITIAL_CLUSTER $(first 1 2 3 4); set_variable INITIAL_ADVERTISE_PEER_URLS https://10.77.0.14:2380
+                 set_variable ADVERTISE_CLIENT_URLS https://10.77.0.14:2379; restart"),
         ],
         by_hand: &[],
     },
@@ -228,7 +229,7 @@ fn follow(help: &str) {
             let entries: Vec<_> = serde_yaml::from_str(entry).unwrap();
             file["members"].as_sequence_mut().unwrap().extend::<Vec<serde_yaml::Value>>(entries);
         }),
-        ["data: inPlace", "members"] => {
+        ["members", _, "data: inPlace"] => {
             operator::edit_member(2, |entry| entry["data"] = "inPlace".into())
         }
         ["policy.allowEvenVoters: true"] => {

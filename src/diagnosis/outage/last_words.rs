@@ -116,6 +116,12 @@ fn has_logged(peer: &Place<'_>, complaint: &Complaint) -> Text {
     format!("{} has logged: {}", peer.name, quoted(&complaint.text)).into()
 }
 
+/// Go puts the cause of an error at its end, so a long message loses its middle.
 fn quoted(message: &Text) -> String {
-    shortened(message.as_str(), QUOTED_BYTES)
+    let text = message.as_str();
+    if text.len() <= QUOTED_BYTES {
+        return text.to_owned();
+    }
+    let end = (text.len() - QUOTED_BYTES / 2..text.len()).find_map(|start| text.get(start..));
+    shortened(text, QUOTED_BYTES / 2) + end.unwrap_or_default()
 }

@@ -69,11 +69,6 @@ pub(super) fn last_errors(log: &EtcdLog) -> impl Iterator<Item = &Text> {
     first.into_iter().chain(others).chain(&log.earlier)
 }
 
-/// The host name that a message could not look up.
-pub(super) fn unresolved_name(message: &Text) -> Option<&str> {
-    message.as_str().split_once("lookup ")?.1.split([' ', ':']).next()
-}
-
 /// Go ends a panic of etcd with the same message, but without its error.
 fn most_telling<'a>(newest_first: impl Iterator<Item = &'a Text>) -> Option<&'a Text> {
     newest_first.min_by_key(|message| message.as_str().starts_with("panic: "))

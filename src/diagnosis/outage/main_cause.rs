@@ -2,11 +2,11 @@
 
 use super::Fault;
 use super::last_words::last_words;
-use super::log_patterns::{cause_in, unresolved_name};
+use super::log_patterns::cause_in;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Url;
-use crate::cluster::member::Name;
+use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Mistake};
 use crate::diagnosis::process::{CLIENTS_HELP, FILES_HELP, lacks_files};
@@ -54,6 +54,12 @@ impl MemberOnHost<'_> {
     fn of_stray_process(&self) -> Option<Fault> {
         let supervisor = self.facts.supervisor.name().filter(|_| self.facts.stored.is_some())?;
         let pid = self.facts.process.as_ref().filter(|process| !process.is_supervised)?.pid;
+        // With the member's settings, it may only be waiting for a quorum.
+        let answers = self.job.live.iter().any(|live| live.endpoint.is_some());
+        let has_quorum = self.members.iter().any(|member| member.health == Health::Healthy);
+        if answers || (!has_quorum && self.facts.running().is_none_or(has_urls)) {
+            return None;
+        }
         let path = &self.facts.data.path;
         let evidence = format!(
             "process {pid} was started by hand, outside of `{supervisor}`, and uses `{path}`"
@@ -323,13 +329,6 @@ impl MemberOnHost<'_> {
             (_, Some((cause, _))) => cause,
             _ => Cause::Unknown,
         };
-        if cause == Cause::Names {
-            let name = cause_in(log).and_then(|(_, message)| unresolved_name(message));
-            let such_as = name.map(|name| format!(", such as `{name}`,")).unwrap_or_default();
-            return Fault::new(cause, Vec::new()).repaired_by(format!(
-                "make the names in the peer URLs{such_as} resolve on every host, in DNS or in `/etc/hosts`"
-            ));
-        }
         let repair = match cause {
             Cause::Stopped
             | Cause::Killed
@@ -337,12 +336,19 @@ impl MemberOnHost<'_> {
             | Cause::DamagedData
             | Cause::Removed
             | Cause::OtherCluster => None,
+            Cause::Names => Some(
+                "make the names in the peer URLs resolve on every host, in DNS or in `/etc/hosts`",
+            ),
             Cause::Memory => Some("give etcd more memory, or raise its limit"),
             Cause::FullDisk => Some("make room for etcd's data, or mount a larger disk"),
             _ => Some("correct that on the host, unless somebody already has"),
         };
         let repairs = repair.map(Text::from).into_iter().collect();
-        Fault { is_from_facts: state.has_ended(), repairs, ..Fault::new(cause, Vec::new()) }
+        Fault {
+            is_from_facts: state.has_ended() || cause == Cause::Names,
+            repairs,
+            ..Fault::new(cause, Vec::new())
+        }
     }
 
     /// Two minor versions may run side by side, so only a failed start shows that the cluster or the data is past that.

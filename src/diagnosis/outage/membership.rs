@@ -20,11 +20,11 @@ impl Outage<'_> {
         let mut fault = if let Some(fault) = self.foreign_data(place, facts) {
             fault
         } else if place.member.is_none() {
-            self.other_address(place, facts).or_else(|| self.not_added(place, facts))?
+            self.not_added(place, facts)?
         } else if place.is_unstarted() && facts.data.owner.is_none() {
             Fault::new(Cause::NotJoined, Vec::new())
         } else {
-            return None;
+            return place.other_address();
         };
         if let Some(member) = place.member.as_ref().filter(|_| place.is_unstarted()) {
             fault.evidence.insert(0, was_added(member));
@@ -88,7 +88,7 @@ impl Outage<'_> {
     /// The member whose data this host has, if that member also has it on its own host.
     fn original(&self, place: &Place<'_>, owner: MemberId) -> Option<&LiveMember> {
         let is_home = |other: &&Place<'_>| {
-            other.site != place.site
+            !other.site.is_same_place_as(place.site)
                 && other.member.as_ref().is_some_and(|member| member.id == owner)
                 && other
                     .site
@@ -98,17 +98,6 @@ impl Outage<'_> {
         };
         let is_copy = place.member.as_ref().is_none_or(|member| member.id != owner);
         self.places.iter().find(is_home).filter(|_| is_copy)?.member.as_ref()
-    }
-
-    /// The data of a listed member is here, and the list does not lead here.
-    fn other_address(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
-        let owner = facts.data.owner?.member;
-        let listed = self.members.iter().find(|member| member.id == owner)?;
-        // A move that is under way has its own way on.
-        let entry = place.entry(self.file.topology).filter(|_| facts.process.is_some())?;
-        let (old, new) = (&listed.peer_urls, &entry.peer_urls);
-        let evidence = format!("it runs here, at `{new}`, but its peers look for it at `{old}`");
-        Some(Fault::new(Cause::OtherAddress, vec![place.at_host(&evidence)]))
     }
 
     /// Somebody has started etcd for this cluster without `member add`. A typo in that command is told at the member
@@ -179,6 +168,32 @@ impl Outage<'_> {
 }
 
 impl Place<'_> {
+    /// The peer URLs in its settings, if the member list has others that cannot lead to its etcd.
+    pub(super) fn unlisted_peer_urls(&self) -> Option<Urls> {
+        let (facts, member) = (self.seen?.0, self.member.as_ref()?);
+        facts.data.owner.filter(|owner| owner.member == member.id)?;
+        let own = urls(&facts.settings()?, &Key::PEER_URLS);
+        let leads_here = |url: &Url| {
+            facts.machine.has_address(url.host()) && own.iter().any(|it| it.port() == url.port())
+        };
+        let is_here = |url: &Url| !url.is_localhost() && leads_here(url);
+        let is_listed =
+            own.shares_any(&member.peer_urls) || member.peer_urls.iter().any(leads_here);
+        (!is_listed && own.iter().any(is_here)).then_some(own)
+    }
+
+    /// `member update` had a typo, or was left out when the host got another address.
+    fn other_address(&self) -> Option<Fault> {
+        let (own, listed) = (self.unlisted_peer_urls()?, &self.member.as_ref()?.peer_urls);
+        let evidence =
+            format!("its settings have `{own}`, but its peers look for it at `{listed}`");
+        let fault = Fault::new(Cause::OtherAddress, vec![self.at_host(&evidence)]);
+        Some(fault.repaired_by(format!(
+            "give {} in `members` the peer URL `{own}`, and `data: inPlace`",
+            self.name
+        )))
+    }
+
     pub(super) fn is_unstarted(&self) -> bool {
         self.member.as_ref().is_some_and(|member| member.health == Health::Unstarted)
     }

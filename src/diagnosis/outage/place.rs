@@ -40,6 +40,23 @@ impl<'a> Place<'a> {
         Self { site, name, member, seen: facts.zip(report.last_start.as_ref()) }
     }
 
+    /// If the file has another address for a member than the list, its host was read once for each.
+    pub(super) fn merge_doubles(places: &mut Vec<Self>) {
+        for listed in places.extract_if(.., |place| place.site.entry.is_none()).collect::<Vec<_>>()
+        {
+            let is_its_entry = |place: &&mut Self| {
+                let owner = place.site.data().and_then(|data| data.owner).map(|owner| owner.member);
+                place.member.is_none()
+                    && owner.is_some_and(|owner| Some(owner) == listed.site.member_id)
+                    && (listed.seen.is_none() || listed.site.is_same_place_as(place.site))
+            };
+            match places.iter_mut().find(is_its_entry) {
+                Some(entry) => entry.member = listed.member,
+                None => places.push(listed),
+            }
+        }
+    }
+
     pub(super) fn entry<'t>(&self, topology: &'t Topology) -> Option<&'t MemberSpec> {
         topology.member(self.site.entry.as_ref()?)
     }

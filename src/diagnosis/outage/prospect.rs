@@ -8,13 +8,14 @@ use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
 use crate::base::json::FORMAT_VERSION;
 use crate::base::text::Text;
+use crate::base::url::Urls;
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::evidence::hosts::{DataState, HostFacts, Hosts, Seen, Site, Unpublished};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::{Advisor, assumed_remains};
 use crate::plan::start_obstacles::{Cause, has_urls};
-use crate::topology::{DataPolicy, MemberSpec, Topology};
+use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology};
 
 #[derive(Clone)]
 pub(super) struct Prospect {
@@ -112,18 +113,6 @@ impl Prospect {
         Some(name)
     }
 
-    pub(super) fn keep_in_place(&mut self, place: &Place<'_>) {
-        let own = self
-            .topology
-            .members
-            .iter_mut()
-            .filter(|it| Some(&it.name) == place.site.entry.as_ref());
-        own.for_each(|entry| entry.data = DataPolicy::InPlace);
-        // A plan then looks for the member at its entry.
-        let owner = place.site.data().and_then(|data| data.owner).map(|owner| owner.member);
-        self.hosts.0.retain(|site| site.member_id != owner || site.facts().is_ok());
-    }
-
     /// `adopt` allows an even number of voters only if the cluster has one.
     pub(super) fn needs_even_voters(&self, outage: &Outage<'_>) -> bool {
         let is_even = self.live.standing().voters.is_multiple_of(2);
@@ -171,6 +160,14 @@ impl Prospect {
     fn repair(&mut self, place: &Place<'_>, fault: &Fault) {
         if fault.cause == Cause::DamagedData {
             self.damaged.extend(place.site.entry.clone());
+        }
+        let is_own = |entry: &&mut MemberSpec| Some(&entry.name) == place.site.entry.as_ref();
+        if let Some((entry, urls)) =
+            self.topology.members.iter_mut().find(is_own).zip(place.unlisted_peer_urls())
+        {
+            (entry.peer_urls, entry.data) = (urls, DataPolicy::InPlace);
+            entry.host.listen_peer_urls = Urls::default();
+            entry.complete(&HostDefaults::default(), &BTreeSet::new());
         }
         let is_stopped = fault.has_foreign_data() || fault.cause == Cause::RunByHand;
         if is_stopped {

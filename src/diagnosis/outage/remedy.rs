@@ -152,7 +152,9 @@ impl<'a> Remedies<'a> {
                 "{whose} there, with the right ids and headers; no more of it was read"
             ));
         }
-        let with_writes = group.iter().filter(|(place, _)| self.outage.may_have_own_writes(place));
+        let with_writes = group.iter().filter(|(place, fault)| {
+            fault.has_foreign_data() && self.outage.may_have_own_writes(place)
+        });
         let finding = finding.details(with_writes.map(|(place, _)| {
             place.at_host("that data may have acknowledged writes that this cluster lacks")
         }));
@@ -165,6 +167,7 @@ impl<'a> Remedies<'a> {
             _ if can_come_back(place, fault) && !fault.repairs.is_empty() => Remedy::Repair,
             _ if self.way_back == WayBack::Recovery => Remedy::Recover,
             _ if can_come_back(place, fault) => Remedy::Start,
+            Cause::OtherAddress => Remedy::Repair,
             _ if place.member.is_none() || place.is_unstarted() => Remedy::Join,
             _ => Remedy::Replace,
         }
@@ -199,14 +202,16 @@ impl<'a> Remedies<'a> {
         let Some((place, first)) = group.first() else { return };
         let members = &group.iter().collect::<Vec<_>>();
         let them = self.them(members);
-        let once =
-            if self.way_back == WayBack::HasQuorum { "" } else { " once the quorum is back" };
+        let is_serving = self.way_back == WayBack::HasQuorum
+            || (self.way_back == WayBack::Repairs && self.all.iter().all(|(_, fault)| !fault.runs));
+        let once = if is_serving { "" } else { " once the quorum is back" };
         let mut later = self.with_quorum(!can_come_back(place, first));
         match self.way_back {
             _ if first.runs => self.add_restart(finding, group),
             WayBack::Recovery => self.add_recovery(finding, first),
             WayBack::Starts if can_come_back(place, first) => self.add_starts(finding, first),
             _ if can_come_back(place, first) => {
+                self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
                 then(
                     finding,
                     &later,
@@ -214,10 +219,6 @@ impl<'a> Remedies<'a> {
                 );
             }
             _ if first.cause == Cause::OtherAddress => {
-                let help =
-                    format!("add `data: inPlace` to the entry of {} in `members`", place.name);
-                then(finding, &later, &help);
-                later.keep_in_place(place);
                 then(finding, &later, &format!("correct the member list{once}: {APPLY}"));
             }
             _ if place.seen.is_none() && place.is_unstarted() => {
@@ -372,12 +373,11 @@ impl<'a> Remedies<'a> {
         if !names.is_empty() {
             then(&mut steps, &later, &format!("take {} out of `members`", listed(names)));
         }
-        self.add_entries(
-            &mut steps,
-            &mut later,
-            self.outage.waiting_to_be_added().map(|(place, _)| place),
-        );
-        let step = format!("remove {} from the cluster", them(group));
+        let meant: Vec<_> = self.outage.waiting_to_be_added().map(|(place, _)| place).collect();
+        self.add_entries(&mut steps, &mut later, meant.iter().copied());
+        let joins = (!meant.is_empty())
+            .then(|| format!(", and let {} join", listed(meant.iter().map(|it| &it.name))));
+        let step = format!("remove {} from the cluster{}", them(group), joins.unwrap_or_default());
         self.add_change(&mut steps, &mut later, group, &step);
         if let Some(first) = steps.help.first_mut() {
             *first = format!("{lead}{}", first.as_str()).into();
@@ -462,7 +462,7 @@ fn has_data(place: &Place<'_>, fault: &Fault) -> bool {
 fn can_come_back(place: &Place<'_>, fault: &Fault) -> bool {
     match fault.cause {
         _ if fault.has_foreign_data() || place.member.is_none() || place.is_unstarted() => false,
-        Cause::UnseenHost => false,
+        Cause::UnseenHost | Cause::OtherAddress => false,
         Cause::MissingData | Cause::DamagedData | Cause::Mount => !fault.repairs.is_empty(),
         _ => {
             has_data(place, fault)
@@ -479,8 +479,7 @@ pub(super) fn by_hand(faults: &Faults<'_>) -> Vec<Text> {
     for (place, fault) in faults {
         let own = keep_down(place, fault).into_iter().chain(fault.repairs.iter().cloned());
         for help in own.chain(place.end_of_force()) {
-            let help =
-                help.as_str().replace("on that host: ", &format!("on `{}`: ", place.site.host));
+            let help = help.as_str().replace("on that host", &format!("on `{}`", place.site.host));
             helps.extend(Some(Text::from(help)).filter(|help| !helps.contains(help)));
         }
     }

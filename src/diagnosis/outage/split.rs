@@ -36,6 +36,7 @@ impl<'a> Outage<'a> {
         }
         sides.retain(|side| side.places.iter().any(|place| self.may_have_own_writes(place)));
         let (ours, theirs) = (Side { places: self.own_side(), is_ours: true }, sides.first()?);
+        ours.places.first()?;
         let members: Vec<_> = sides.iter().flat_map(Side::names).collect();
         let verb = if ours.places.len() == 1 { "lacks" } else { "lack" };
         let message = format!(
@@ -63,7 +64,8 @@ impl<'a> Outage<'a> {
             let Finding { details, mut help, .. } = self.way_to_keep(side, faults);
             let order = if finding.help.is_empty() { "" } else { ALTERNATIVE };
             let loses_nothing = is_contained && !side.is_ours && count == 2;
-            let loss = if loses_nothing { "" } else { ", and lose the writes that it lacks" };
+            let loss =
+                if loses_nothing { "" } else { ", and lose the writes that only others have" };
             if let Some(first) = help.first_mut() {
                 let names = listed(side.names());
                 *first = format!("{order}{TO_KEEP}{names}{loss}: {}", first.as_str()).into();
@@ -77,6 +79,10 @@ impl<'a> Outage<'a> {
     /// Whether a host has data apart from the cluster's, with writes that the cluster may lack.
     pub(super) fn may_have_own_writes(&self, place: &Place<'_>) -> bool {
         let own: Vec<_> = self.own_side().iter().map(|place| place.site).collect();
+        if own.is_empty() {
+            let cluster = place.site.data().and_then(|data| data.owner).map(|owner| owner.cluster);
+            return cluster != self.cluster && !place.site.has_no_write();
+        }
         !own.contains(&place.site)
             && place.site.may_have_own_writes(&own, &self.sites(), &self.members)
     }

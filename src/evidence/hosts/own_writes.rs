@@ -19,6 +19,13 @@ impl Site {
         self.data()?.history.as_ref()
     }
 
+    /// A host may be reached under two names.
+    pub(crate) fn is_same_place_as(&self, other: &Self) -> bool {
+        self.facts().ok().zip(other.facts().ok()).is_some_and(|(own, other)| {
+            own.machine == other.machine && own.data.real_path == other.data.real_path
+        })
+    }
+
     /// Whether its data may be worth comparing: it is not that of a member that serves here.
     pub(crate) fn has_idle_data(&self, live: &Observation) -> bool {
         let member = self.member_id.and_then(|id| live.member(id));
@@ -53,6 +60,10 @@ impl Site {
         self.history().zip(owner).is_some_and(|(own, other)| own.removed.contains(&other.member))
     }
 
+    pub(crate) fn has_no_write(&self) -> bool {
+        self.history().and_then(|history| history.revision).is_some_and(|revision| revision <= 1)
+    }
+
     /// Whether this data may have acknowledged writes that the data at the `staying` sites lacks. `all` includes both.
     pub(crate) fn may_have_own_writes(
         &self,
@@ -61,8 +72,7 @@ impl Site {
         listed: &[LiveMember],
     ) -> bool {
         let staying: Vec<_> = staying.iter().filter(|other| other.data().is_some()).collect();
-        let is_empty = self.history().is_some_and(|own| own.revision.is_some_and(|it| it <= 1));
-        if is_empty || !staying.iter().any(|other| self.is_apart_from(other, listed)) {
+        if self.has_no_write() || !staying.iter().any(|other| self.is_apart_from(other, listed)) {
             return false;
         }
         let compared = staying.iter().filter_map(|it| self.history()?.last_write_on.get(&it.host));

@@ -58,3 +58,36 @@ impl Unpublished<'_> {
 fn is_plain(url: &Url) -> bool {
     url.scheme() != Some(Scheme::Https)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::observation::Observation;
+
+    /// What is found for a member that was added to two with TLS, if its host has this name and client URL.
+    fn found(name: &str, url: &str) -> (Option<Name>, Option<Urls>, String) {
+        let mut live: Observation = "voters=(m1* m2) learners=(m3?)".parse().unwrap();
+        for member in &mut live.members {
+            member.client_urls =
+                member.client_urls.iter().map(|it| it.with_scheme(Scheme::Https)).collect();
+        }
+        let settings = [(Key::NAME, name.to_owned()), (Key::ADVERTISE_CLIENT_URLS, url.to_owned())];
+        let member = live.members.iter().find(|member| member.name.is_none()).unwrap();
+        let own = Unpublished { member, listed: &live.members, settings: &settings.into() };
+        (own.name_on_host(), own.client_urls_on_host(), own.guessed_client_url().to_string())
+    }
+
+    #[test]
+    fn the_settings_of_its_host_count() {
+        let (name, urls, _) = found("third", "https://10.0.0.3:4001");
+        assert_eq!(name, Some("third".into()));
+        assert_eq!(urls, Some(Urls::observed(&["https://10.0.0.3:4001"])));
+    }
+
+    #[test]
+    fn defaults_and_copies_give_way_to_the_scheme_of_the_peers() {
+        for (name, url) in [("default", "http://localhost:2379"), ("m1", "https://10.0.0.1:2379")] {
+            assert_eq!(found(name, url), (None, None, "https://10.0.0.3:2379".to_owned()));
+        }
+    }
+}
