@@ -15,7 +15,6 @@ mod process;
 mod retention;
 mod slow_disk;
 mod slow_links;
-mod slow_members;
 mod what_fills_the_database;
 
 use std::cmp::Reverse;
@@ -32,7 +31,6 @@ pub use members_and_file::members_differ;
 pub(crate) use process::unserved_connections;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
-pub(crate) use slow_members::drop_guesses_about_slow_members;
 
 /// The findings, the worst first. A cause comes before its symptoms.
 pub fn diagnose(seen: &Examination) -> Vec<Finding> {

@@ -18,7 +18,7 @@ use crate::cli::progress::{BAR, bar};
 use crate::cli::{Exit, block_on, local_help};
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
-use crate::diagnosis::{drop_guesses_about_slow_members, large_wal, unserved_connections};
+use crate::diagnosis::{large_wal, unserved_connections};
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
 use crate::evidence::keyspace::Keyspace;
@@ -156,7 +156,6 @@ async fn measure(
         hosts::with_file_for_advice(topology, &live, |file| checkup.check_advice(file, &status));
         return Ok(checkup);
     };
-    drop_guesses_about_slow_members(&mut verdict, &live);
     verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
     // A script that has never asked for the hosts keeps its exit code while all members serve.
     for risk in verdict.risks.iter_mut().filter(|_| !args.login.hosts) {

@@ -15,7 +15,6 @@ use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, block_on, hosts, local_help, until_interrupted};
-use crate::diagnosis::drop_guesses_about_slow_members;
 use crate::diagnosis::outage::HostVerdict;
 use crate::etcd::Cluster;
 use crate::evidence::recording::Evidence;
@@ -71,7 +70,6 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             let examined = source.examine(Some(&status.live)).await?;
             let (mut verdict, sites) =
                 (examined.verdict(&status.evidence()), examined.evidence.sites());
-            drop_guesses_about_slow_members(&mut verdict, &status.live);
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
             status.check_advice(&examined.topology, Some((sites, &mut verdict)));

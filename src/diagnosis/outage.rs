@@ -248,6 +248,10 @@ impl<'a> Outage<'a> {
             {
                 fault.is_from_facts = false;
             }
+            // After a restart, it would have the same backlog.
+            Cause::Unknown if place.member.as_ref().is_some_and(LiveMember::is_too_slow) => {
+                return None;
+            }
             Cause::Unknown => fault.evidence.extend(self.words_of_peers(place)),
             _ => {}
         }

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::prospect::{Prospect, renames_by_hand};
 use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
-use crate::base::help::{ALTERNATIVE, THEN};
+use crate::base::help::{ALTERNATIVE, HOW_TO_REPORT, THEN};
 use crate::base::text::Text;
 use crate::base::url::Scheme;
 use crate::cluster::member::{Name, Role};
@@ -83,6 +83,8 @@ impl<'a> Remedies<'a> {
                 self.add_commands(&mut incident.finding, &group);
                 self.add_way_back_from_join(&mut incident.finding, &group);
             }
+            let is_unknown = incident.cause == Cause::Unknown;
+            incident.finding.help.extend(is_unknown.then(|| HOW_TO_REPORT.into()));
             Some(incident)
         };
         let mut all: Vec<_> = self.groups().into_iter().filter_map(incident).collect();
