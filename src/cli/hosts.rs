@@ -68,8 +68,12 @@ impl HostSource<'_> {
             });
         }
         let further = evidence.sites().members_beyond(&known.members);
-        known.members.extend(further.iter().cloned());
-        if !further.is_empty() && self.login.ssh.host().is_some() {
+        let all = Observation { members: [&known.members[..], &further].concat(), ..known.clone() };
+        let is_extended = !further.is_empty() && adopted(&all, self.route, None).is_some();
+        if is_extended {
+            known = all;
+        }
+        if is_extended && self.login.ssh.host().is_some() {
             (probed, evidence) = Box::pin(read(&known)).await?;
         }
         // Only the hosts show the name of a member that has never started.

@@ -97,7 +97,8 @@ impl HostEvidence {
         }
         let is_quiet =
             |place: &&Place<'_>| faults.iter().all(|(other, _)| other.site != place.site);
-        let risks = outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>());
+        let mut risks = outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>());
+        risks.extend(outage.missing_member());
         let incidents = if faults.is_empty() {
             Vec::new()
         } else {

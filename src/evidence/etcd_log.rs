@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::amount::seconds;
 use crate::base::text::Text;
 use crate::evidence::secret_values;
 
@@ -12,6 +13,9 @@ const KEPT: usize = 8;
 
 /// So many of the last lines show what a member thinks of its peers now.
 const RECENT: usize = 60;
+
+/// A process repeats an error that lasts within so many seconds. An older one may be mended by now.
+const CURRENT_SECONDS: i64 = 20;
 
 /// Every healthy start may log these as warnings.
 const USUAL: [&str; 12] = [
@@ -83,7 +87,7 @@ pub(crate) struct EtcdLog {
     pub was_asked_to_stop: bool,
     /// Whether etcd exits after such messages.
     pub is_fatal: bool,
-    /// The last distinct errors before fatal ones, the newest first.
+    /// The last distinct errors before fatal ones, or those that a process no longer repeats. The newest is first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Text>,
     /// What it has lately said about others, the newest first.
@@ -107,6 +111,8 @@ struct Line {
     text: String,
     /// The values of its fields in [`REMOTE`].
     remote: String,
+    /// In seconds since 1970.
+    time: Option<i64>,
 }
 
 /// A line of etcd's JSON log. The other fields may hold keys of the application, so only those in [`REMOTE`] are used.
@@ -116,6 +122,8 @@ struct JsonLine {
     level: String,
     msg: String,
     error: Option<String>,
+    /// Text, or with some settings a number.
+    ts: serde_json::Value,
     #[serde(flatten)]
     fields: serde_json::Map<String, serde_json::Value>,
 }
@@ -131,7 +139,8 @@ enum Weight {
 
 impl EtcdLog {
     /// Reads the places that one start has written to, such as the journal and a file. `secrets` are hidden.
-    pub(crate) fn read(sources: &[String], secrets: &[String]) -> Self {
+    /// `runs_at` is the host's time, if the process still runs.
+    pub(crate) fn read(sources: &[String], secrets: &[String], runs_at: Option<i64>) -> Self {
         let (mut all, mut was_asked_to_stop) = (Vec::new(), false);
         for source in sources {
             let lines: Vec<_> = source.lines().map(read_line).collect();
@@ -142,30 +151,31 @@ impl EtcdLog {
         }
         let shown =
             |text: &str| Text::from(secret_values::hidden_in(text, secrets).replace('`', "'"));
-        let recent = all.iter().rev().take(RECENT).filter(|line| line.is_telling());
+        let is_past = |line: &Line| {
+            line.time.zip(runs_at).is_some_and(|(time, now)| now - time > CURRENT_SECONDS)
+        };
+        let recent = all.iter().rev().take(RECENT).filter(|it| it.is_telling() && !is_past(it));
         let complaints = if was_asked_to_stop { Vec::new() } else { complaints(recent, shown) };
         all.retain(|line| {
             line.weight == Weight::Fatal || (!was_asked_to_stop && line.is_telling())
         });
-        let distinct = |weight| {
+        let distinct = |is_chosen: &dyn Fn(&Line) -> bool| {
             let mut messages = Vec::new();
-            for line in all.iter().rev().filter(|line| Some(line.weight) == weight) {
-                let text = shown(&line.text);
+            for text in all.iter().rev().filter(|it| is_chosen(it)).map(|it| shown(&it.text)) {
                 if messages.len() < KEPT && !messages.contains(&text) {
                     messages.push(text);
                 }
             }
             messages
         };
-        let gravest = all.iter().map(|line| line.weight).max();
+        let gravest = all.iter().filter(|line| !is_past(line)).map(|line| line.weight).max();
         let is_fatal = gravest == Some(Weight::Fatal);
-        Self {
-            messages: distinct(gravest),
-            was_asked_to_stop: was_asked_to_stop && !is_fatal,
-            is_fatal,
-            earlier: distinct(is_fatal.then_some(Weight::Failure)),
-            complaints,
-        }
+        let is_last = |line: &Line| Some(line.weight) == gravest && !is_past(line);
+        let messages = distinct(&is_last);
+        let mut earlier = distinct(&|line| line.weight == Weight::Failure && !is_last(line));
+        earlier.retain(|text| !messages.contains(text));
+        let was_asked_to_stop = was_asked_to_stop && !is_fatal;
+        Self { messages, was_asked_to_stop, is_fatal, earlier, complaints }
     }
 
     /// The log of a member that serves matters only for what it says of others.
@@ -235,9 +245,10 @@ fn has_any(text: &str, words: &[&str]) -> bool {
 }
 
 fn read_line(line: &str) -> Line {
-    let mut remote = String::new();
+    let (mut remote, mut time) = (String::new(), None);
     let (weight, text) = match (structured(line), line.split_once(" | ")) {
-        (Some(JsonLine { level, msg, error, fields }), _) => {
+        (Some(JsonLine { level, msg, error, ts, fields }), _) => {
+            time = ts.as_str().and_then(time_of);
             remote.extend(REMOTE.iter().filter_map(|name| Some(fields.get(*name)?.to_string())));
             let weight = match (&*level, &error) {
                 ("fatal" | "panic", _) => Weight::Fatal,
@@ -257,7 +268,16 @@ fn read_line(line: &str) -> Line {
     let ends_etcd = ["panic: ", "fatal error: "].iter().any(|words| text.starts_with(words))
         || text.contains("permanently removed");
     let weight = if ends_etcd || has_any(&text, &REJECTIONS) { Weight::Fatal } else { weight };
-    Line { weight, text, remote }
+    Line { weight, text, remote, time }
+}
+
+/// Reads `2026-01-02T03:04:05.678Z`, or the same with an offset such as `+0100`.
+fn time_of(stamp: &str) -> Option<i64> {
+    let (local, rest) = stamp.split_at_checked(19)?;
+    let zone =
+        rest.trim_start_matches(|it: char| it == '.' || it.is_ascii_digit()).replace(':', "");
+    let offset: i64 = if zone == "Z" { 0 } else { zone.parse().ok()? };
+    Some(seconds(&format!("{local}Z"))? - offset / 100 * 3600 - offset % 100 * 60)
 }
 
 /// `--log-format console` has the time, the level, the caller and the message between tabs, and the rest as JSON.
@@ -274,7 +294,7 @@ mod tests {
     use super::*;
 
     fn read(lines: &[&str]) -> EtcdLog {
-        EtcdLog::read(&[lines.join("\n")], &[])
+        EtcdLog::read(&[lines.join("\n")], &[], seconds("2026-01-02T03:05:00Z"))
     }
 
     #[test]
@@ -295,6 +315,16 @@ mod tests {
         ]);
         assert_eq!(log.messages, ["discovery failed".into()]);
         assert_eq!(log.earlier, ["failed to get cluster response: no route".into()]);
+    }
+
+    #[test]
+    fn an_error_that_a_process_no_longer_repeats_is_not_current() {
+        let log = read(&[
+            r#"{"level":"warn","ts":"2026-01-02T03:04:05.6Z","msg":"old","error":"x509","to":"a.b"}"#,
+            r#"{"level":"warn","ts":"2026-01-02T01:34:55.6-0130","msg":"new","error":"refused"}"#,
+        ]);
+        assert_eq!(log.messages, ["new: refused".into()]);
+        assert_eq!((log.earlier, log.complaints), (vec!["old: x509".into()], Vec::new()));
     }
 
     #[test]

@@ -163,7 +163,8 @@ impl Advisor<'_> {
             }
             seen
         };
-        let has_urls = self.topology.members.iter().all(|entry| !entry.peer_urls.is_empty());
+        let entries = &self.topology.members;
+        let has_urls = !entries.is_empty() && entries.iter().all(|it| !it.peer_urls.is_empty());
         has_urls.then(|| make(self.topology, &seen, &offer.request))
     }
 }

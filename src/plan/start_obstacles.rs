@@ -29,7 +29,7 @@ pub(crate) use cause::Cause;
 pub(crate) use container::compose_would_start;
 pub(crate) use disks::{WAL_KIB, block_stop};
 pub(crate) use network::occupies_port;
-pub(crate) use peer_certificates::{Peer, peers_accept};
+pub(crate) use peer_certificates::{FIT_THE_PEERS, Peer, peers_accept};
 pub(crate) use settings::{changes_warning, forced, has_urls, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
 

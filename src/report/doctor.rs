@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::base::amount::now;
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::Help;
 use crate::base::text::Text;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::LastApply;
@@ -126,6 +127,9 @@ impl Checkup {
         let (certain, others): (Vec<_>, Vec<_>) = risks.into_iter().partition(needs_action);
         self.findings.extend(certain);
         self.warnings.splice(0..0, others);
+        for finding in self.findings.iter_mut().chain(&mut self.warnings) {
+            finding.help.retain(|help| !Help::from(help).offers("doctor"));
+        }
         Self { causes: incidents, hosts: Some(evidence), ..self }
     }
 
@@ -255,6 +259,8 @@ impl Checkup {
             None if self.findings.iter().any(|it| it.code == code::OVERLOADED) => {
                 format!(" {serve} in time.")
             }
+            // A voter that serves has a quorum behind it.
+            None if healthy > 0 => format!(" {serve} this machine, and the others do not."),
             None => format!(" There is no quorum: {serve}."),
             Some(0) => format!(" {serve}, and one more failure stops the cluster."),
             Some(_) => format!(" {serve}."),

@@ -210,6 +210,15 @@ fn play(layout: &Layout, incident: &Incident) {
         assert!(finding.to_string().contains(words), "{words}");
     }
 
+    if incident.name == "never-added" {
+        let config = folder().join("ssh/config");
+        let from = |host| {
+            format!("doctor --from-host {} --ssh-config {}", address(host), config.display())
+        };
+        Run::start(&from(1)).finish().mentions(&["W0734"]);
+        Run::start(&from(2)).finish().mentions(&["h2 cannot join"]);
+    }
+
     incident.by_hand.iter().for_each(on_host);
     let helps = finding["help"].as_array().unwrap().iter().filter_map(Value::as_str);
     helps.take_while(|help| !help.starts_with("or, ")).for_each(follow);

@@ -56,6 +56,8 @@ pub(crate) const OUT_OF_SERVICE: &str = "W0424";
 pub(crate) const UNTRIED_INSTALL: &str = "W0425";
 /// A member has other settings than the file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
+/// A certificate is not for the client URL.
+pub(crate) const CLIENT_NAME: &str = "W0519";
 /// An alarm keeps etcd from writing one of etcdplan's keys.
 pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";
 /// This etcdplan cannot run on a host.

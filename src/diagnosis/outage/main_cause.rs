@@ -3,7 +3,7 @@
 use super::Fault;
 use super::last_words::last_words;
 use super::log_patterns::cause_in;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
@@ -16,7 +16,8 @@ use crate::evidence::hosts::{
 use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{
-    Cause, Obstacle, Occasion, Peer, Start, has_urls, obstacles, occupies_port, peers_accept,
+    Cause, FIT_THE_PEERS, Obstacle, Occasion, Peer, Start, has_urls, obstacles, occupies_port,
+    peers_accept,
 };
 use crate::topology::Topology;
 
@@ -102,8 +103,7 @@ impl MemberOnHost<'_> {
             distrust.collect::<Option<Vec<_>>>().and_then(|mut all| all.pop())
             && self.has_settings()
         {
-            finding.help =
-                vec!["give it a certificate and a CA file that fit those of its peers".into()];
+            finding.help = vec![FIT_THE_PEERS.into()];
             found.push(Obstacle { cause: Cause::Certificates, finding });
         }
         if self.last_start.is_database_damaged {
@@ -232,7 +232,10 @@ impl MemberOnHost<'_> {
             let fault = Fault::new(Cause::Frozen, vec![evidence]);
             return Some(fault.repaired_by(format!("on that host: `sudo {thaw}`")));
         }
-        let mut found: Vec<_> = self.certain_obstacles().collect();
+        // A certificate that is not for the client URL is only a risk as long as the member answers there.
+        let answers = self.job.live.iter().any(|live| live.endpoint.is_some());
+        let mut found = self.obstacles(Occasion::AsItIs);
+        found.retain(|it| it.is_certain() || (!answers && it.finding.code == code::CLIENT_NAME));
         let mut with = |cause| Some(found.extract_if(.., |it| it.cause == cause).next()?.into());
         if !self.has_settings() && self.facts.running().is_some_and(|values| !has_urls(values)) {
             return with(Cause::Settings);

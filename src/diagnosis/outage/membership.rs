@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Fault, Outage, Place};
+use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{Health, MemberId};
@@ -26,12 +27,20 @@ impl Outage<'_> {
         } else {
             return place.other_address();
         };
+        let mut is_explained = true;
         if let Some(member) = place.member.as_ref().filter(|_| place.is_unstarted()) {
+            let wrong = self.wrong_first_start(place, facts, fault.cause);
+            is_explained = !wrong.is_empty();
             fault.evidence.insert(0, was_added(member));
-            fault.evidence.extend(self.wrong_first_start(place, facts, fault.cause));
+            fault.evidence.extend(wrong);
         }
         if !fault.has_foreign_data() && last.state == RunState::Failed {
-            fault.evidence.extend(place.last_words(fault.cause));
+            fault.evidence.extend(place.last_words(if is_explained {
+                fault.cause
+            } else {
+                Cause::Unknown
+            }));
+            fault.evidence.extend(self.words_of_peers(place).into_iter().filter(|_| !is_explained));
         }
         Some(fault)
     }
@@ -130,6 +139,30 @@ impl Outage<'_> {
         let is_for_us = first_members(facts).iter().any(is_known);
         (has_failed && place.member.is_none() && facts.data.owner.is_none() && is_for_us)
             .then(|| place.at_host(&format!("etcd tries to join as `{own}`, which no member has")))
+    }
+
+    /// An even number of voters is rarely meant, and the host that would tell why was not read.
+    pub(super) fn missing_member(&self) -> Option<Finding> {
+        let is_even = self.live?.standing().voters.is_multiple_of(2);
+        let hosts = self.places.iter().filter_map(|place| Some((place, place.seen?.0)));
+        let named = hosts.flat_map(|(place, facts)| {
+            first_members(facts).into_iter().map(move |url| (place, url))
+        });
+        let is_read = |url: &Url| {
+            self.members.iter().any(|it| it.peer_urls.iter().any(|own| own.host() == url.host()))
+                || self.places.iter().filter_map(|it| it.seen).any(|(it, _)| {
+                    it.machine.addresses.values().flatten().any(|own| own == url.host())
+                })
+        };
+        let (place, url) =
+            named.filter(|_| is_even && !self.file.exists).find(|(_, url)| !is_read(url))?;
+        let message = format!(
+            "the settings of {} also name `{url}`, which is no member, and whose host was not read",
+            place.name
+        );
+        Finding::warning("W0734", message)
+            .help("if that is the member in trouble, give its host to `--from-host`")
+            .into()
     }
 
     /// The settings that keep a member that was added from joining.

@@ -1,5 +1,7 @@
 //! Says each fault once, with the least destructive remedy that the engine accepts.
 
+use std::slice;
+
 use serde::Serialize;
 
 use super::prospect::{Prospect, renames_by_hand};
@@ -318,9 +320,10 @@ impl<'a> Remedies<'a> {
         if first.repairs.is_empty() && self.prospect.obstacles(&help(&ready)).is_empty() {
             return then(finding, &self.prospect, &help(&ready));
         }
-        let waits_for = unrepaired
-            .iter()
-            .filter(|(_, it)| it.repairs.iter().any(|it| !finding.help.contains(it)));
+        let is_told = |one: &(&Place<'_>, Fault)| {
+            by_hand(slice::from_ref(one)).iter().all(|help| finding.help.contains(help))
+        };
+        let waits_for = unrepaired.iter().filter(|one| !is_told(one));
         let names: Vec<_> = waits_for.map(|(place, _)| &place.name).collect();
         let after = (!names.is_empty()).then(|| format!("after the repair of {}, ", listed(names)));
         let all = help(&self.startable().collect::<Vec<_>>());

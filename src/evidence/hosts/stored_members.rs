@@ -73,8 +73,14 @@ impl Hosts {
             Some(StoredMembers { settings, in_database, ..StoredMembers::default() })
         });
         let mut all = StoredCluster(stored.collect()).candidates();
+        // A restore without flags lists its member at localhost.
         all.retain(|it| {
-            known.iter().all(|own| own.id != it.id && !own.peer_urls.shares_host(&it.peer_urls))
+            let is_new = |own: &LiveMember| {
+                own.id != it.id
+                    && !own.peer_urls.shares_host(&it.peer_urls)
+                    && !own.client_urls.shares_any(&it.client_urls)
+            };
+            known.iter().all(is_new) && !it.peer_urls.iter().any(Url::is_localhost)
         });
         all
     }

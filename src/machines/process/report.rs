@@ -5,6 +5,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 use super::{ProcessDriver, free_bytes};
+use crate::base::amount::{now, seconds};
 use crate::cluster::observation::Observation;
 use crate::evidence::etcd_log::EtcdLog;
 use crate::evidence::hosts::{
@@ -33,8 +34,9 @@ impl ProcessDriver {
     pub(in crate::machines) fn report(&self, job: &Job) -> HostReport {
         let path = self.host(job).data_dir.unwrap_or_default();
         let beside = |name| Path::new(&path).with_file_name(name);
-        let log = EtcdLog::read(&[end_of(&beside("etcd.log")).unwrap_or_default()], &[]);
         let process = process_in(&beside("etcd.pid"));
+        let runs_at = process.and_then(|_| seconds(&now()));
+        let log = EtcdLog::read(&[end_of(&beside("etcd.log")).unwrap_or_default()], &[], runs_at);
         // Somebody may have started it without a pid file.
         let is_open = storage::is_in_use(path.as_ref());
         let run = match process {

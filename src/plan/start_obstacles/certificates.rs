@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::url::{Scheme, Url, Urls};
 use crate::config::{Credential, Key};
 use crate::evidence::hosts::{Certificate, FileState, KeyPair};
@@ -120,7 +120,7 @@ pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
         start.job.live.as_ref().is_some_and(|live| live.client_urls == entry.client_urls);
     let own = entry.client_urls.without(&start.topology.services());
     if let Some(mismatch) = check_host_name(start, SERVER, &own) {
-        findings.push(if has_served { as_warning("W0519", mismatch) } else { mismatch });
+        findings.push(if has_served { as_warning(code::CLIENT_NAME, mismatch) } else { mismatch });
     }
     findings.extend(check_client_usage(start));
     findings.extend(check_server_usage(start, PEER, &entry.peer_urls));

@@ -13,6 +13,9 @@ use crate::plan::host_settings::urls;
 use crate::plan::start_obstacles::Start;
 use crate::plan::start_obstacles::certificates::{PEER, PEER_CLIENT};
 
+pub(crate) const FIT_THE_PEERS: &str =
+    "give it the CA file of its peers, and certificates that this CA has signed";
+
 const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
 
 /// A member, with the settings that it runs with at some step.
@@ -57,6 +60,8 @@ pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Fin
         return Some(refusal.help(AFTER_THE_CA));
     }
     (!faults.is_empty()).then(|| {
+        let own = start.job.is_new().then(|| FIT_THE_PEERS.into());
+        let refusal = Finding { help: own.into_iter().collect(), ..refusal };
         refusal.help("first apply a separate plan that gives every member a valid certificate and a CA file with all CAs")
     })
 }
@@ -90,8 +95,11 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
     };
     let (verifier, owner, issuer) = (&verifier.name, &owner.name, &shown.issuer.name);
     let Some(end) = trusted.all().filter(is_anchor).map(|ca| ca.expires).max() else {
+        let is_namesake = trusted.all().any(|ca| ca.subject.name == *issuer);
+        let lacks = if is_namesake { "has another CA than the" } else { "lacks" };
+        let which = if is_namesake { " that" } else { ", which" };
         return Some(
-            format!("`{ca_path}` of {verifier} lacks `{issuer}`, which signed the certificate of {owner}")
+            format!("`{ca_path}` of {verifier} {lacks} `{issuer}`{which} signed the certificate of {owner}")
                 .into(),
         );
     };

@@ -94,10 +94,13 @@ impl Session<'_> {
         let lines = |answer: &Answer| answer.all("log").collect::<Vec<_>>().join("\n");
         let mut sources = vec![lines(answer), answer.get("error").unwrap_or_default().to_owned()];
         sources.extend((number(file, "modified") >= number(answer, "began")).then(|| lines(file)));
+        let now = number(answers.to(&Topic::Time), "now");
+        let is_running = process.get("state").is_some() && !state.has_ended();
+        let runs_at = now.filter(|_| is_running).and_then(|now| now.try_into().ok());
         let (state, log) = match unit.get("failed-dependency") {
             // systemd does not try to start etcd, so its state and its log are those of an earlier start.
             Some(other) if state.has_ended() => (RunState::Failed, EtcdLog::of_dependency(other)),
-            _ => (state, EtcdLog::read(&sources, secrets)),
+            _ => (state, EtcdLog::read(&sources, secrets, runs_at)),
         };
         let state = match process.get("state") {
             Some("T" | "t") => RunState::Suspended,
@@ -114,7 +117,6 @@ impl Session<'_> {
             _ => state,
         };
         let since = number(answer, if state.has_ended() { "changed" } else { "began" });
-        let now = number(answers.to(&Topic::Time), "now");
         let other_data = answers.to(&Topic::OtherData).records("path").into_iter();
         let other_data = other_data.filter_map(|record| {
             let found = parse::directory(&record, record.get("path")?, None).data;
