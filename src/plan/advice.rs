@@ -107,18 +107,22 @@ impl Advisor<'_> {
         }
         let (mut leads_on, condition) = (false, Help::from(&help).condition());
         let shown = &[shown, &new.iter().map(|it| it.message.clone()).collect::<Vec<_>>()].concat();
-        for obstacle in new {
+        for mut obstacle in new {
             let line = format!("`{}` is refused: {}", offer.title(), obstacle.message.as_str());
             add_once(&mut finding.details, line.into());
-            for line in obstacle.details.into_iter().take(2) {
+            for line in obstacle.details.iter().take(2).cloned() {
                 add_once(&mut finding.details, line);
+            }
+            // The name is that of a member, and no misspelling.
+            if obstacle.code == "E0210" {
+                obstacle.help = vec!["add that member to `members` in the file".into()];
             }
             for remedy in &obstacle.help {
                 let parts = Help::from(remedy);
                 let is_offer = parts.offer().is_some();
                 // Any other remedy only clears the way for the command.
-                leads_on |=
-                    matches!(parts.offer(), Some(Part::Flag { .. })) || parts.offers("recover");
+                leads_on |= parts.0.iter().any(|part| matches!(part, Part::Flag { .. }))
+                    || parts.offers("recover");
                 let remedy = offer.continued_by(remedy);
                 let remedy = format!("{condition}{}", remedy.as_str()).into();
                 match depth.checked_sub(1) {

@@ -45,11 +45,12 @@ pub(super) fn on_hosts(
         let facts = hosts.of_member(member.id)?.facts().ok()?;
         Some(with_urls(facts.running().cloned().or(facts.settings())?, member))
     };
-    let mut before: Vec<_> = models(plan, job).filter_map(present).collect();
+    let models = models(plan, job, job.is_new());
+    let mut before: Vec<_> = models.iter().copied().filter_map(present).collect();
     if before.is_empty() {
-        before.extend(models(plan, job).map(|member| with_urls(Values::new(), member)));
+        before.extend(models.iter().map(|member| with_urls(Values::new(), member)));
     }
-    warning(job, &before, values)
+    warning(job, job.is_new(), &before, values)
 }
 
 /// For a plan that knows only the file, the member list and the record of settings.
@@ -61,8 +62,12 @@ pub(super) fn in_file(plan: &Document, record: &GivenSettings) -> Vec<Finding> {
     }
     let of_start = |job: &Job| {
         let asked = variables(job.entry.as_ref()?);
+        // Only the driver `process` has no settings besides those of the file.
+        let is_all = plan.topology.driver.capabilities().runs_locally;
+        let is_recorded = job.live.iter().any(|live| record.0.contains_key(&live.id));
+        let of_peers = job.is_new() || (is_all && !is_recorded && plan.base.members.len() > 1);
         let present = |member: &LiveMember| {
-            let entry = plan.topology.member(&plan.name(member)).filter(|_| job.is_new());
+            let entry = plan.topology.member(&plan.name(member)).filter(|_| of_peers);
             let mut values = entry.map(variables).unwrap_or_default();
             let recorded = record.0.get(&member.id).into_iter().flatten();
             values.extend(recorded.filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
@@ -74,27 +79,33 @@ pub(super) fn in_file(plan: &Document, record: &GivenSettings) -> Vec<Finding> {
             }
             with_urls(values, member)
         };
-        let before: Vec<_> = models(plan, job).map(present).collect();
-        // Only the driver `process` has no settings besides those of the file.
-        let kept = before.first().filter(|_| !plan.topology.driver.capabilities().runs_locally);
+        // Its own URLs are known, and it has not had more than they allow.
+        let own = job.live.as_ref().filter(|_| of_peers && !job.is_new());
+        let mut before: Vec<_> = models(plan, job, of_peers).into_iter().map(present).collect();
+        if let Some(own) = own {
+            before = before.into_iter().map(|values| with_urls(values, own)).collect();
+        }
+        let kept = before.first().filter(|_| !is_all);
         let mut after = kept.cloned().unwrap_or_default();
         let is_known = |key: &Key| before.iter().any(|values| values.contains_key(key));
         let planned = job.settings().into_iter().map(|(name, it)| (Key::from_variable(&name), it));
         after.extend(planned.filter(|(key, _)| is_known(key)).chain(asked));
-        warning(job, &before, &after)
+        warning(job, of_peers, &before, &after)
     };
     Job::all(plan).iter().filter(|job| job.starts()).filter_map(of_start).collect()
 }
 
-/// Whom a start is compared with: the member itself, or for a new one all that have run.
-fn models<'p>(plan: &'p Document, job: &'p Job) -> impl Iterator<Item = &'p LiveMember> {
-    let own = job.live.as_ref().filter(|_| !job.is_new()).and_then(|it| plan.base.member(it.id));
-    let has_run = |member: &&LiveMember| !member.client_urls.is_empty();
-    let members = plan.base.members.iter().filter(has_run);
-    members.filter(move |member| own.is_none_or(|own| own.id == member.id))
+/// Whom a start is compared with: the member itself, or the others that have run. One that it replaces is the last resort.
+fn models<'p>(plan: &'p Document, job: &Job, of_peers: bool) -> Vec<&'p LiveMember> {
+    let has_run = plan.base.members.iter().filter(|member| !member.client_urls.is_empty());
+    let (own, others): (Vec<_>, Vec<_>) = has_run.partition(|member| {
+        job.live.iter().any(|live| live.id == member.id)
+            || member.name.as_ref() == Some(&job.member)
+    });
+    if of_peers && !others.is_empty() { others } else { own }
 }
 
-fn warning(job: &Job, before: &[Values], after: &Values) -> Option<Finding> {
+fn warning(job: &Job, of_peers: bool, before: &[Values], after: &Values) -> Option<Finding> {
     let had = before.iter().map(protections).reduce(|all, next| &all & &next)?;
     let mut lost = &had - &protections(after);
     for (tls, check) in [
@@ -106,8 +117,7 @@ fn warning(job: &Job, before: &[Values], after: &Values) -> Option<Finding> {
         }
     }
     let accepted: Vec<_> = lost.iter().map(ToString::to_string).collect();
-    let unlike =
-        if job.is_new() { "which the other members refuse" } else { "which it refuses now" };
+    let unlike = if of_peers { "which the other members refuse" } else { "which it refuses now" };
     let message = format!("{} will accept {}, {unlike}", job.member, accepted.join(" and "));
     let finding = Finding::warning(code::LESS_TLS, message)
         .detail("whoever reaches that port may then be able to read and change every key");

@@ -85,6 +85,7 @@ pub(super) fn propose(
         return Err(refusal.into());
     }
     proposal.warnings.extend(who_was_a_member(&roster));
+    proposal.warnings.extend(warnings::who_went_on_alone(&roster));
     proposal.warnings.extend(warnings::other_version(topology, remains));
     draft.silence = remains.silence.clone();
     Ok(proposal)

@@ -245,6 +245,14 @@ impl Checkup {
     fn state(&self) -> String {
         let standing @ Standing { voters, healthy } = match self.standing {
             Some(standing) => standing,
+            None if self
+                .unanswered
+                .iter()
+                .flatten()
+                .any(|why| why.code == code::SEVERAL_CLUSTERS) =>
+            {
+                return " The members answer as different clusters.".to_owned();
+            }
             None if self.unanswered.is_some() => return " No member answers.".to_owned(),
             None => return String::new(),
         };

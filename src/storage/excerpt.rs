@@ -81,7 +81,10 @@ impl DatabaseExcerpt {
         let of_members = || database.ranges_of(&[b"members", b"members_removed", b"meta"]);
         let mut ranges = match wanted {
             Wanted::Members => of_members(),
-            Wanted::History => [of_members(), database.ranges_to(b"key", None)].concat(),
+            Wanted::History => {
+                [of_members(), database.ranges_of(&[b"auth"]), database.ranges_to(b"key", None)]
+                    .concat()
+            }
             Wanted::Write(write) => {
                 [database.ranges_of(&[]), database.ranges_to(b"key", Some(&write.position))]
                     .concat()
@@ -106,8 +109,13 @@ impl DatabaseExcerpt {
         let database = BoltDatabase::from_file(&self.file).ok()?;
         // A damaged tree must not pass for an empty one.
         let is_read = !self.has_changed && database.has_last_leaf(b"key");
+        let auth = |key| database.get(b"auth", key).filter(|_| is_read);
         Some(History {
             revision: is_read.then(|| backup_contents::revision(&database)),
+            auth_revision: auth(b"authRevision")
+                .and_then(|it| it.try_into().ok())
+                .map(u64::from_be_bytes),
+            has_authentication: auth(b"authEnabled").is_some_and(|value| value == [1]),
             members: database.members(),
             removed: removed(&database),
             ..History::default()

@@ -211,3 +211,17 @@ fn an_unknown_cause_has_the_last_errors_and_those_of_the_peers() {
     assert!(told.contains("before that: the vault is sealed"), "{told}");
     assert!(told.contains("h1 has logged: about h2") && !told.contains("about h3"), "{told}");
 }
+
+#[test]
+fn a_start_removes_no_member_that_the_file_lacks() {
+    let mut evidence = recorded("debian.stopped");
+    let members = evidence["evidence"]["live"]["members"].as_array_mut().unwrap();
+    let serving = members.iter().find(|member| member["name"] == "h1").unwrap().to_string();
+    let mut fourth: Value = serde_json::from_str(&serving.replace("0.11:", "0.14:")).unwrap();
+    (fourth["id"], fourth["name"]) = ("00000000000000f4".into(), "h4".into());
+    members.push(fourth);
+    let told = problems(&evidence);
+    let [entry, start] =
+        ["- { name: \"h4\"", "--restart h2"].map(|words| told.find(words).expect(&told));
+    assert!(entry < start && !told.contains("also applies"), "{told}");
+}

@@ -12,6 +12,8 @@ pub(crate) const NO_SPACE: &str = "E0330";
 pub(crate) const QUOTA_TOO_SMALL: &str = "E0343";
 /// No member answers, and nothing shows that a voter runs.
 pub(crate) const NO_ANSWER: &str = "E0402";
+/// The endpoints belong to different clusters.
+pub(crate) const SEVERAL_CLUSTERS: &str = "E0403";
 /// etcd rejects the password.
 pub(crate) const WRONG_PASSWORD: &str = "E0406";
 /// etcd requires a user, or one with more rights.

@@ -14,6 +14,7 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::evidence::hosts::{DataState, HostFacts, Hosts, Seen, Site, Unpublished};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::{Advisor, assumed_remains};
+use crate::plan::diff::pair::fits;
 use crate::plan::start_obstacles::{Cause, has_urls};
 use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology};
 
@@ -88,7 +89,39 @@ impl Prospect {
         if drafted.is_some_and(|entry| self.topology.member(&entry.name).is_some()) {
             return None;
         }
-        let mut entry = drafted.cloned().or_else(|| new_entry(outage, place))?;
+        let member = place.member.as_ref();
+        let entry = drafted.cloned().or_else(|| Some(new_entry(outage, member?, Some(place))))?;
+        if let Some(site) = self.site(place) {
+            site.entry = Some(entry.name.clone());
+        }
+        Some(self.push_entry(entry))
+    }
+
+    /// Any `apply` would remove the members that the file lacks, so those that answer or have their data get an entry.
+    pub(super) fn add_entries_of_members(&mut self, outage: &Outage<'_>) -> Vec<String> {
+        let mut helps = Vec::new();
+        for member in outage.members.iter().filter(|member| member.name.is_some()) {
+            if self.topology.members.iter().any(|entry| fits(entry, member)) {
+                continue;
+            }
+            match outage
+                .places
+                .iter()
+                .find(|it| it.member.as_ref().is_some_and(|it| it.id == member.id))
+            {
+                Some(place) if place.site.data().is_some() => {
+                    helps.extend(self.add_entry(outage, place))
+                }
+                _ if member.endpoint.is_some() => {
+                    helps.push(self.push_entry(new_entry(outage, member, None)))
+                }
+                _ => {}
+            }
+        }
+        helps
+    }
+
+    fn push_entry(&mut self, mut entry: MemberSpec) -> String {
         entry.complete(&self.topology.host, &self.topology.services());
         let address = Some(entry.address()).filter(|it| *it != entry.peer_urls.first_host());
         let address = address.map(|address| format!(", host: {{ address: {} }}", json!(address)));
@@ -99,11 +132,9 @@ impl Prospect {
             json!(entry.client_urls),
             address.unwrap_or_default()
         );
-        if let Some(site) = self.site(place) {
-            site.entry = Some(entry.name.clone());
-        }
+        let role = if entry.role == Role::Learner { ", role: learner" } else { "" };
         self.topology.members.push(entry);
-        Some(format!("add this entry to `members`: `- {{ {fields} }}`"))
+        format!("add this entry to `members`: `- {{ {fields}{role} }}`")
     }
 
     /// Takes the entry of a host's member out of the file, if it has one.
@@ -114,19 +145,24 @@ impl Prospect {
     }
 
     /// `adopt` allows an even number of voters only if the cluster has one.
-    pub(super) fn needs_even_voters(&self, outage: &Outage<'_>) -> bool {
+    pub(super) fn allow_even_voters(&mut self, outage: &Outage<'_>) -> Option<String> {
         let is_even = self.live.standing().voters.is_multiple_of(2);
         let allows =
             if outage.file.exists { self.topology.policy.allow_even_voters } else { is_even };
-        !allows && self.topology.voters().count().is_multiple_of(2)
+        let is_needed = !allows && self.topology.voters().count().is_multiple_of(2);
+        self.topology.policy.allow_even_voters |= is_needed;
+        is_needed.then(|| {
+            "allow an even number of voters in the file: `policy.allowEvenVoters: true`".to_owned()
+        })
     }
 
     /// The members that `recover` will find no data of, by the names that it gives them.
     pub(super) fn without_data(&self) -> BTreeSet<Name> {
         let disks =
             assumed_remains(&self.topology, &self.live, Some(&self.hosts), &[]).survey.disks;
-        let lacks_data =
-            |member: &&LiveMember| disks.values().flatten().all(|it| it.member != member.id);
+        let lacks_data = |member: &&LiveMember| {
+            member.endpoint.is_none() && disks.values().flatten().all(|it| it.member != member.id)
+        };
         let name = |member: &LiveMember| {
             let entry = self.hosts.of_member(member.id).and_then(|site| site.entry.clone());
             entry.unwrap_or_else(|| member.to_string().into())
@@ -229,19 +265,19 @@ fn facts_mut(site: &mut Site) -> Option<&mut HostFacts> {
 }
 
 /// The entry of a listed member that the file lacks.
-fn new_entry(outage: &Outage<'_>, place: &Place<'_>) -> Option<MemberSpec> {
-    let (member, settings) =
-        (place.member.as_ref()?, &place.seen?.0.settings().unwrap_or_default());
+fn new_entry(outage: &Outage<'_>, member: &LiveMember, place: Option<&Place<'_>>) -> MemberSpec {
+    let settings = &place.and_then(|place| place.seen?.0.settings()).unwrap_or_default();
     let unpublished = Unpublished { member, listed: &outage.members, settings };
     let published = Some(member.client_urls.clone()).filter(|urls| !urls.is_empty());
     let name = member.name.clone().or_else(|| unpublished.name_on_host());
     let name = name.filter(|name| outage.file.topology.member(name).is_none());
-    Some(MemberSpec {
+    MemberSpec {
         name: name.unwrap_or_else(|| format!("member-{}", member.id).into()),
         peer_urls: member.peer_urls.clone(),
         client_urls: (published.or_else(|| unpublished.client_urls_on_host()))
             .unwrap_or_else(|| [unpublished.guessed_client_url()].into_iter().collect()),
-        role: Role::Voter,
+        // A learner that has never started was on its way to a vote.
+        role: if member.name.is_some() { member.role } else { Role::Voter },
         ..MemberSpec::default()
-    })
+    }
 }

@@ -61,12 +61,16 @@ pub(super) struct Remedies<'a> {
     all: &'a Faults<'a>,
     prospect: Prospect,
     way_back: WayBack,
+    /// What the file needs before any command.
+    edits: Vec<String>,
 }
 
 impl<'a> Remedies<'a> {
     pub(super) fn new(outage: &'a Outage<'a>, all: &'a Faults<'a>) -> Self {
-        let prospect = Prospect::new(outage, all);
-        let mut remedies = Self { outage, all, prospect, way_back: WayBack::HasQuorum };
+        let mut prospect = Prospect::new(outage, all);
+        let mut edits = prospect.add_entries_of_members(outage);
+        edits.extend(prospect.allow_even_voters(outage));
+        let mut remedies = Self { outage, all, prospect, way_back: WayBack::HasQuorum, edits };
         if !outage.has_quorum() {
             remedies.way_back = remedies.find_way_back();
         }
@@ -210,6 +214,11 @@ impl<'a> Remedies<'a> {
             || (self.way_back == WayBack::Repairs && self.all.iter().all(|(_, fault)| !fault.runs));
         let once = if is_serving { "" } else { " once the quorum is back" };
         let mut later = self.with_quorum(!can_come_back(place, first));
+        let is_edited =
+            finding.help.iter().any(|help| self.edits.iter().any(|it| help.as_str().ends_with(it)));
+        for edit in self.edits.iter().filter(|_| !is_edited) {
+            then(finding, &later, edit);
+        }
         match self.way_back {
             _ if first.runs => self.add_restart(finding, group),
             WayBack::Recovery => self.add_recovery(finding, first),
@@ -344,7 +353,7 @@ impl<'a> Remedies<'a> {
         let unseen = self.all.iter().filter(|(_, fault)| fault.cause == Cause::UnseenHost);
         let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
         let help = if unseen.is_empty() {
-            "plan a recovery, because too few members have their data for a quorum".to_owned()
+            "plan the way back, without the members whose data was not found".to_owned()
         } else {
             let (names, them) = (listed(&unseen), them(&unseen));
             finding.help.push(format!("power the host of {names} on, if you can").into());
@@ -399,12 +408,7 @@ impl<'a> Remedies<'a> {
     ) {
         let mut edits: Vec<_> =
             places.filter_map(|place| later.add_entry(self.outage, place)).collect();
-        if later.needs_even_voters(self.outage) {
-            edits.push(
-                "allow an even number of voters in the file: `policy.allowEvenVoters: true`"
-                    .to_owned(),
-            );
-        }
+        edits.extend(later.allow_even_voters(self.outage));
         for edit in edits {
             then(finding, later, &edit);
         }

@@ -21,7 +21,8 @@ impl<'a> Outage<'a> {
     pub(super) fn split(&'a self, faults: &Faults<'a>) -> Option<Incident> {
         // The data of some other cluster on a spare host is no alternative to this one.
         let was_member = |(place, fault): &&(&Place<'_>, Fault)| {
-            fault.has_foreign_data() && (place.member.is_some() || fault.cause == Cause::Removed)
+            let cluster = place.site.data().and_then(|data| data.owner).map(|owner| owner.cluster);
+            fault.has_foreign_data() && (place.member.is_some() || cluster == self.cluster)
         };
         let strangers: Vec<_> = faults.iter().filter(was_member).collect();
         let mut sides = Vec::<Side<'a>>::new();

@@ -28,9 +28,10 @@ pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     if meant.len() == 1 {
         return Ok(*id);
     }
-    let mut finding = Finding::error("E0403", "the endpoints belong to different clusters")
-        .help("set `cluster.id` in the topology file to the id of the correct cluster")
-        .help("name endpoints of one cluster");
+    let mut finding =
+        Finding::error(code::SEVERAL_CLUSTERS, "the endpoints belong to different clusters")
+            .help("set `cluster.id` in the topology file to the id of the correct cluster")
+            .help("name endpoints of one cluster");
     for (id, urls) in meant {
         let view = ClusterView::new(answers, id);
         let members = view.map(|view| names(&view.listed)).unwrap_or_default();

@@ -141,6 +141,11 @@ pub(crate) struct DataDirectory {
 pub(crate) struct History {
     /// Absent if the database changed while it was read. A database without writes has revision 1.
     pub revision: Option<u64>,
+    /// Grows with each change of a user or a role, which has no revision of its own. It begins at 1.
+    #[serde(skip_serializing_if = "is_default")]
+    pub auth_revision: Option<u64>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_authentication: bool,
     pub members: Vec<ListedMember>,
     #[serde(skip_serializing_if = "is_default")]
     pub removed: BTreeSet<MemberId>,

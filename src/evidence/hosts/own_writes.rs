@@ -61,7 +61,17 @@ impl Site {
     }
 
     pub(crate) fn has_no_write(&self) -> bool {
-        self.history().and_then(|history| history.revision).is_some_and(|revision| revision <= 1)
+        self.history().is_some_and(|own| {
+            own.revision.is_some_and(|it| it <= 1) && own.auth_revision <= Some(1)
+        })
+    }
+
+    /// Whether it has changes of users or roles that the other has not come to.
+    fn has_later_users_than(&self, other: &Self) -> bool {
+        let state = |site: &Self| {
+            site.history().and_then(|it| Some((it.auth_revision?, it.has_authentication)))
+        };
+        state(self).zip(state(other)).is_some_and(|(own, other)| own > other)
     }
 
     /// Whether this data may have acknowledged writes that the data at the `staying` sites lacks. `all` includes both.
@@ -74,6 +84,9 @@ impl Site {
         let staying: Vec<_> = staying.iter().filter(|other| other.data().is_some()).collect();
         if self.has_no_write() || !staying.iter().any(|other| self.is_apart_from(other, listed)) {
             return false;
+        }
+        if staying.iter().all(|other| self.has_later_users_than(other)) {
+            return true;
         }
         let compared = staying.iter().filter_map(|it| self.history()?.last_write_on.get(&it.host));
         if let Some(is_there) = compared.max() {

@@ -5,6 +5,7 @@ use crate::base::finding::code::LESS_TLS;
 use crate::base::url::{Scheme, Urls};
 use crate::evidence::given_settings::GivenSettings;
 use crate::plan::less_tls;
+use crate::topology::DriverKind;
 
 const CA: &str = "ETCD_TRUSTED_CA_FILE";
 
@@ -54,6 +55,20 @@ fn a_member_that_loses_its_ca_file_is_named() {
     for found in warnings(&bed) {
         let expected = "will accept clients without a certificate, which it refuses now";
         assert!(matches!(&found[..], [only] if only.ends_with(expected)), "{found:?}");
+    }
+}
+
+/// That driver starts a member with the settings of its entry alone.
+#[test]
+fn a_local_member_is_compared_with_the_entries_of_its_peers() {
+    for mut bed in [Bed::restart(), Bed::replacement_in_place()] {
+        bed.topology.driver.kind = DriverKind::Process;
+        bed.ask_for(CA, "/etc/ca.crt");
+        assert_eq!(warnings(&bed)[1], [""; 0]);
+        bed.topology.members[2].host.env.clear();
+        let expected =
+            "m3 will accept clients without a certificate, which the other members refuse";
+        assert_eq!(warnings(&bed)[1], [expected]);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Warnings to read before approving a recovery: what may be lost, and which members are left out.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
@@ -144,6 +144,28 @@ pub(super) fn who_is_left_out(
         .iter()
         .filter(|entry| started.iter().all(|member| member.name != entry.name));
     others.filter_map(finding).collect()
+}
+
+/// After `force-new-cluster` on two members, their logs have the same terms, and the shorter passes for a part of the other.
+pub(super) fn who_went_on_alone(roster: &Roster<'_>) -> Vec<Finding> {
+    let is_member =
+        |id| roster.members.iter().any(|it| it.listed.as_ref().is_some_and(|it| it.id == id));
+    let finding = |entry: &RosterEntry<'_>| {
+        let disk = entry.disk.filter(|disk| disk.state != DiskState::PutAside)?;
+        let list = disk.current_list();
+        let is_apart =
+            list.iter().any(|it| it.id == disk.member) && !list.iter().any(|it| is_member(it.id));
+        let message = format!(
+            "the data of `{}` may have acknowledged writes that this plan leaves out",
+            entry.name
+        );
+        is_apart.then(|| {
+            Finding::warning(code::OWN_WRITES, message)
+                .detail("it lists none of the members that the plan goes on with, as after `force-new-cluster`")
+                .help("to compare both sides first: `etcdplan doctor -f FILE --hosts`")
+        })
+    };
+    roster.members.iter().filter_map(finding).collect()
 }
 
 /// Warns about former members that an old disk still lists.
