@@ -225,3 +225,15 @@ fn a_start_removes_no_member_that_the_file_lacks() {
         ["- { name: \"h4\"", "--restart h2"].map(|words| told.find(words).expect(&told));
     assert!(entry < start && !told.contains("also applies"), "{told}");
 }
+
+/// A restore without flags lists its member at that URL.
+#[test]
+fn a_member_that_is_listed_at_localhost_keeps_its_tls() {
+    let mut evidence = recorded("debian.listens-elsewhere");
+    let members = evidence["evidence"]["live"]["members"].as_array_mut().unwrap();
+    members.iter_mut().find(|member| member["name"] == "h2").unwrap()["peerURLs"] =
+        json!(["http://localhost:2380"]);
+    let told = problems(&evidence);
+    assert!(told.contains("the peer URL `https://10.77.0.12:2380`"), "{told}");
+    assert!(!told.contains("write `http` "), "{told}");
+}

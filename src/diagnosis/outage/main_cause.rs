@@ -5,7 +5,7 @@ use super::last_words::last_words;
 use super::log_patterns::cause_in;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
-use crate::base::url::Url;
+use crate::base::url::{Scheme, Url};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Mistake};
@@ -276,7 +276,12 @@ impl MemberOnHost<'_> {
             {
                 let evidence = format!("`{setting}` has `{own}`, but it is called at `{url}`");
                 let fault = Fault::new(Cause::Address, vec![self.at_host(&evidence)]);
-                return Some(fault.repaired_by(format!("write `{}` in that URL", url.scheme()?)));
+                // The side that has TLS is the one to keep.
+                return Some(fault.repaired_by(if url.scheme() == Some(Scheme::Https) {
+                    "write `https` in that URL".to_owned()
+                } else {
+                    format!("write `https` in `{url}`, in the topology file and in the member's settings")
+                }));
             }
         }
         None

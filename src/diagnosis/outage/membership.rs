@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::base::url::{Url, Urls};
+use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
-use crate::evidence::hosts::{HostFacts, Owner, RunState, StoredMembers};
+use crate::evidence::hosts::{HostFacts, Owner, RunState, StoredMembers, advertised_client_urls};
 use crate::plan::host_settings::{CLUSTER_STATE, urls};
 use crate::plan::start_obstacles::Cause;
 
@@ -25,7 +25,7 @@ impl Outage<'_> {
         } else if place.is_unstarted() && facts.data.owner.is_none() {
             Fault::new(Cause::NotJoined, Vec::new())
         } else {
-            return place.other_address();
+            return place.other_address().filter(|_| self.members.len() > 1);
         };
         let mut is_explained = true;
         if let Some(member) = place.member.as_ref().filter(|_| place.is_unstarted()) {
@@ -201,29 +201,36 @@ impl Outage<'_> {
 }
 
 impl Place<'_> {
-    /// The peer URLs in its settings, if the member list has others that cannot lead to its etcd.
-    pub(super) fn unlisted_peer_urls(&self) -> Option<Urls> {
-        let (facts, member) = (self.seen?.0, self.member.as_ref()?);
-        facts.data.owner.filter(|owner| owner.member == member.id)?;
-        let own = urls(&facts.settings()?, &Key::PEER_URLS);
-        let leads_here = |url: &Url| {
-            facts.machine.has_address(url.host()) && own.iter().any(|it| it.port() == url.port())
-        };
-        let is_here = |url: &Url| !url.is_localhost() && leads_here(url);
-        let is_listed =
-            own.shares_any(&member.peer_urls) || member.peer_urls.iter().any(leads_here);
-        (!is_listed && own.iter().any(is_here)).then_some(own)
+    /// The peer and client URLs in its settings.
+    pub(super) fn own_urls(&self) -> Option<(Urls, Urls)> {
+        let settings = self.seen?.0.settings()?;
+        Some((urls(&settings, &Key::PEER_URLS), advertised_client_urls(&settings)))
     }
 
-    /// `member update` had a typo, or was left out when the host got another address.
+    /// `member update` had a typo, or was left out when the host got another address. A restore without flags lists its
+    /// member at localhost.
     fn other_address(&self) -> Option<Fault> {
-        let (own, listed) = (self.unlisted_peer_urls()?, &self.member.as_ref()?.peer_urls);
+        let (facts, member) = (self.seen?.0, self.member.as_ref()?);
+        facts.data.owner.filter(|owner| owner.member == member.id)?;
+        let ((own, clients), listed) = (self.own_urls()?, &member.peer_urls);
+        let leads_here = |url: &Url| {
+            let serves = |own: &Url| {
+                own.port() == url.port()
+                    && (own.scheme() == url.scheme() || own.scheme() == Some(Scheme::Http))
+            };
+            facts.machine.has_address(url.host()) && !url.is_localhost() && own.iter().any(serves)
+        };
+        if own.shares_any(listed) || listed.iter().any(leads_here) || !own.iter().any(leads_here) {
+            return None;
+        }
         let evidence =
             format!("its settings have `{own}`, but its peers look for it at `{listed}`");
         let fault = Fault::new(Cause::OtherAddress, vec![self.at_host(&evidence)]);
+        let is_new = !clients.is_empty() && clients != member.client_urls;
+        let clients = is_new.then(|| format!(" the client URL `{clients}`,")).unwrap_or_default();
+        let name = &self.name;
         Some(fault.repaired_by(format!(
-            "give {} in `members` the peer URL `{own}`, and `data: inPlace`",
-            self.name
+            "give {name} in `members` the peer URL `{own}`,{clients} and `data: inPlace`"
         )))
     }
 

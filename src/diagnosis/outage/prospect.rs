@@ -8,7 +8,6 @@ use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
 use crate::base::json::FORMAT_VERSION;
 use crate::base::text::Text;
-use crate::base::url::Urls;
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::evidence::hosts::{DataState, HostFacts, Hosts, Seen, Site, Unpublished};
@@ -198,11 +197,15 @@ impl Prospect {
             self.damaged.extend(place.site.entry.clone());
         }
         let is_own = |entry: &&mut MemberSpec| Some(&entry.name) == place.site.entry.as_ref();
-        if let Some((entry, urls)) =
-            self.topology.members.iter_mut().find(is_own).zip(place.unlisted_peer_urls())
+        let moved = place.own_urls().filter(|_| fault.cause == Cause::OtherAddress);
+        if let Some((entry, (peers, clients))) =
+            self.topology.members.iter_mut().find(is_own).zip(moved)
         {
-            (entry.peer_urls, entry.data) = (urls, DataPolicy::InPlace);
-            entry.host.listen_peer_urls = Urls::default();
+            (entry.peer_urls, entry.data) = (peers, DataPolicy::InPlace);
+            if !clients.is_empty() {
+                entry.client_urls = clients;
+            }
+            (entry.host.listen_peer_urls, entry.host.listen_client_urls) = <_>::default();
             entry.complete(&HostDefaults::default(), &BTreeSet::new());
         }
         let is_stopped = fault.has_foreign_data() || fault.cause == Cause::RunByHand;

@@ -35,6 +35,10 @@ pub(crate) fn assumed_remains(
         if facts.is_none_or(|facts| facts.boot.disabled_units.is_empty()) && disk.is_some() {
             remains.hosts.supervised.insert(name.clone());
         }
+        // `recover` tests the old links of a member that has a new address.
+        if member.is_some_and(|member| member.peer_urls != entry.peer_urls) {
+            remains.hosts.cut_off.insert(name.clone());
+        }
         let with_damage = |disk: Disk| {
             let flaw = disk.flaw.or(damaged.contains(name).then_some(Flaw::LostDatabase));
             Disk { flaw, ..disk }

@@ -63,6 +63,10 @@ impl Offer {
     pub(super) fn continued_by(&self, remedy: &Text) -> Text {
         let mut remedy = Help::from(remedy);
         let Some(Part::Flag { name, rest }) = remedy.offer().cloned() else { return remedy.into() };
+        // The operator has yet to give its value.
+        if name == "endpoints" {
+            return remedy.into();
+        }
         let added = format!("--{name}{rest}");
         // A member is restarted or replaced, and `all` names every member.
         let is_overruled = |pair: &[String]| {

@@ -1,0 +1,52 @@
+//! The part of a remedy that the operator does on the hosts.
+
+use super::Faults;
+use crate::base::text::Text;
+use crate::diagnosis::outage::prospect::renames_by_hand;
+use crate::diagnosis::outage::{Fault, Place};
+use crate::evidence::hosts::{Starter, Supervisor};
+use crate::plan::start_obstacles::Cause;
+
+/// Each command names its host.
+pub(super) fn by_hand(faults: &Faults<'_>) -> Vec<Text> {
+    let mut helps = Vec::new();
+    for (place, fault) in faults {
+        let own = keep_down(place, fault).into_iter().chain(fault.repairs.iter().cloned());
+        for help in own.chain(place.end_of_force()) {
+            let help = help.as_str().replace("on that host", &format!("on `{}`", place.site.host));
+            helps.extend(Some(Text::from(help)).filter(|help| !helps.contains(help)));
+        }
+    }
+    helps
+}
+
+fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
+    let Some((facts, last)) = place.seen.filter(|_| fault.has_foreign_data()) else {
+        return Vec::new();
+    };
+    let (host, container) = (&place.site.host, facts.supervisor.container());
+    let starter = match &facts.supervisor {
+        Supervisor::Unit(unit) => Some(Starter::Unit(unit.name.clone())),
+        Supervisor::Kubelet(pod) => Some(Starter::Manifest(pod.manifest.clone())),
+        Supervisor::Engine(_) | Supervisor::Unknown => container
+            .and_then(|own| Some(Starter::Container(own.engine, own.names.first()?.clone()))),
+    };
+    let stop = match starter {
+        Some(starter @ Starter::Manifest(_)) => {
+            format!("on that host: {}", starter.how_to_disable())
+        }
+        Some(starter) => starter.how_to_disable(),
+        None if last.state.has_ended() => format!("keep etcd stopped on `{host}`"),
+        None => format!("stop etcd on `{host}`"),
+    };
+    let suffix = if fault.cause == Cause::CopiedData { "copied" } else { "of-another-cluster" };
+    let folders =
+        [format!("{}/member", facts.data.path)].into_iter().chain(facts.data.wal_dir.clone());
+    let renames = folders.map(|folder| {
+        let folder = folder.trim_end_matches('/');
+        shell_words::join(["sudo", "mv", "-T", folder, &format!("{folder}-{suffix}")])
+    });
+    let rename =
+        format!("rename the data on that host: `{}`", renames.collect::<Vec<_>>().join(" && "));
+    [stop].into_iter().chain(renames_by_hand(fault).then_some(rename)).map(Text::from).collect()
+}

@@ -1,0 +1,264 @@
+//! The edits of the file and the commands of etcdplan that end an incident. Each command goes through the engine.
+
+use std::slice;
+
+use super::by_hand::by_hand;
+use super::{Faults, Remedies, WayBack, can_come_back, changes};
+use crate::base::finding::Finding;
+use crate::base::help::{ALTERNATIVE, THEN};
+use crate::base::url::Scheme;
+use crate::diagnosis::listed;
+use crate::diagnosis::outage::prospect::Prospect;
+use crate::diagnosis::outage::{Fault, Place};
+use crate::plan::start_obstacles::Cause;
+
+const APPLY: &str = "`etcdplan apply -f FILE`";
+const BELOW: &str = "the last command below";
+
+impl Remedies<'_> {
+    /// Adds the commands of etcdplan that end an incident.
+    pub(super) fn add_commands(&self, finding: &mut Finding, group: &Faults<'_>) {
+        let Some((place, first)) = group.first() else { return };
+        let members = &group.iter().collect::<Vec<_>>();
+        let them = self.them(members);
+        let is_serving = self.way_back == WayBack::HasQuorum
+            || (self.way_back == WayBack::Repairs && self.all.iter().all(|(_, fault)| !fault.runs));
+        let once = if is_serving { "" } else { " once the quorum is back" };
+        let mut later = self.with_quorum(!can_come_back(place, first));
+        let is_edited =
+            finding.help.iter().any(|help| self.edits.iter().any(|it| help.as_str().ends_with(it)));
+        for edit in self.edits.iter().filter(|_| !is_edited) {
+            then(finding, &later, edit);
+        }
+        match self.way_back {
+            _ if first.runs => self.add_restart(finding, group),
+            WayBack::Recovery => self.add_recovery(finding, first),
+            WayBack::Starts if can_come_back(place, first) => self.add_starts(finding, first),
+            _ if can_come_back(place, first) => {
+                self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
+                then(
+                    finding,
+                    &later,
+                    &format!("start {them}{once}: {}", apply("--restart", members)),
+                );
+            }
+            _ if first.cause == Cause::OtherAddress => {
+                then(finding, &later, &format!("correct the member list{once}: {APPLY}"));
+            }
+            _ if place.seen.is_none() && place.is_unstarted() => {
+                self.add_removal(finding, group, "if that address is wrong, or its host is gone, ");
+            }
+            _ if self.would_join_without_tls(place) => {
+                self.add_removal(finding, group, "its peer URL lacks TLS, so ");
+            }
+            _ if place.seen.is_none() => {
+                let command = if self.is_last_change(group) { APPLY } else { BELOW };
+                let help = format!(
+                    "power the host on; if it is gone for good, put a new host into its entry in `members`, and apply the file{once} with {command}"
+                );
+                then(finding, &later, &help);
+            }
+            _ => {
+                self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
+                let step = if place.member.is_none() {
+                    format!("let {them} join anew{once}")
+                } else if place.is_unstarted() {
+                    format!("let {them} join{once}")
+                } else {
+                    format!("replace {them}{once}")
+                };
+                self.add_change(finding, &mut later, group, &step);
+            }
+        }
+    }
+
+    /// No member joins beside a dead voter, so one command makes all changes of members. It follows the work for the last.
+    fn add_change(
+        &self,
+        finding: &mut Finding,
+        later: &mut Prospect,
+        group: &Faults<'_>,
+        step: &str,
+    ) {
+        if !self.is_last_change(group) {
+            return then(finding, later, &format!("{step}, with {BELOW}"));
+        }
+        let mut all: Vec<_> = self.all.iter().filter(|one| changes(one)).collect();
+        all.retain(|(it, _)| it.seen.is_some() && it.member.is_some() && !it.is_unstarted());
+        // The earlier incidents have had these entries added.
+        for (place, _) in &all {
+            later.add_entry(self.outage, place);
+        }
+        let command = if all.is_empty() { APPLY.to_owned() } else { apply("--replace", &all) };
+        then(finding, later, &format!("{step}: {command}"));
+    }
+
+    fn is_last_change(&self, group: &Faults<'_>) -> bool {
+        let last = self.groups().into_iter().flatten().rfind(changes);
+        last.is_none_or(|(last, _)| group.iter().any(|(place, _)| place.site == last.site))
+    }
+
+    /// A member that was added with `http` among peers that have `https`, and that the file does not correct.
+    fn would_join_without_tls(&self, place: &Place<'_>) -> bool {
+        let in_file = place.entry(self.outage.file.topology).map(|entry| &entry.peer_urls);
+        let urls = in_file.or(place.member.as_ref().map(|member| &member.peer_urls));
+        let is_plain = urls.into_iter().flatten().any(|url| url.scheme() == Some(Scheme::Http));
+        is_plain && place.is_unstarted() && self.prospect.live.has_tls_peers()
+    }
+
+    /// The repair may be all that a running member needs, so a restart that is refused is no obstacle.
+    fn add_restart(&self, finding: &mut Finding, group: &Faults<'_>) {
+        let restart = apply("--restart", &group.iter().collect::<Vec<_>>());
+        let help = match self.way_back {
+            _ if group.iter().all(|(_, it)| {
+                matches!(it.cause, Cause::Frozen | Cause::Network | Cause::Names)
+            }) =>
+            {
+                return;
+            }
+            WayBack::HasQuorum => format!("restart {}, if need be: {restart}", them(group)),
+            _ => "run this command again; if nothing has changed, restart etcd on each host"
+                .to_owned(),
+        };
+        if self.prospect.obstacles(&help).is_empty() {
+            then(finding, &self.prospect, &help);
+        }
+    }
+
+    /// Too few members would wait for a quorum for ever, so one command starts all that can be started.
+    fn add_starts(&self, finding: &mut Finding, first: &Fault) {
+        let help = |members: &[_]| {
+            format!("start {}: {}", self.them(members), apply("--restart", members))
+        };
+        let (ready, unrepaired): (Vec<_>, Vec<_>) =
+            self.startable().partition(|(_, it)| it.repairs.is_empty());
+        let is_started =
+            |finding: &Finding| finding.help.iter().any(|it| it.as_str().contains("--restart"));
+        if is_started(finding) {
+            return;
+        }
+        if first.repairs.is_empty() && self.prospect.obstacles(&help(&ready)).is_empty() {
+            return then(finding, &self.prospect, &help(&ready));
+        }
+        let is_told = |one: &(&Place<'_>, Fault)| {
+            by_hand(slice::from_ref(one)).iter().all(|help| finding.help.contains(help))
+        };
+        let waits_for = unrepaired.iter().filter(|one| !is_told(one));
+        let names: Vec<_> = waits_for.map(|(place, _)| &place.name).collect();
+        let after = (!names.is_empty()).then(|| format!("after the repair of {}, ", listed(names)));
+        let all = help(&self.startable().collect::<Vec<_>>());
+        then(finding, &self.prospect, &(after.unwrap_or_default() + &all));
+    }
+
+    fn add_recovery(&self, finding: &mut Finding, first: &Fault) {
+        if finding.help.iter().any(|help| help.as_str().contains("etcdplan recover")) {
+            return;
+        }
+        let plain = "plan the way back: `etcdplan recover -f FILE`";
+        if self.prospect.obstacles(plain).is_empty() && first.cause != Cause::UnseenHost {
+            return then(finding, &self.prospect, plain);
+        }
+        let lost = self.prospect.without_data();
+        let flags = shell_words::join(lost.iter().flat_map(|name| ["--lost", name]));
+        let command = format!("etcdplan recover -f FILE {flags}");
+        let unseen = self.all.iter().filter(|(_, fault)| fault.cause == Cause::UnseenHost);
+        let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
+        let help = if unseen.is_empty() {
+            "plan the way back, without the members whose data was not found".to_owned()
+        } else {
+            let (names, them) = (listed(&unseen), them(&unseen));
+            finding.help.push(format!("power the host of {names} on, if you can").into());
+            let help = format!(
+                "only if you have lost {them} for good, plan a recovery: `{}`",
+                command.trim_end()
+            );
+            return self.prospect.offer(finding, &help);
+        };
+        then(finding, &self.prospect, &format!("{help}: `{}`", command.trim_end()));
+    }
+
+    /// A member that was added by mistake can leave without a trace.
+    pub(super) fn add_way_back_from_join(&self, finding: &mut Finding, group: &Faults<'_>) {
+        let is_new = |(place, fault): &(&Place<'_>, Fault)| {
+            place.seen.is_some()
+                && matches!(fault.cause, Cause::NotJoined | Cause::OwnCluster)
+                && !self.would_join_without_tls(place)
+        };
+        if self.way_back == WayBack::HasQuorum && group.iter().all(is_new) {
+            self.add_removal(finding, group, &format!("{ALTERNATIVE}to call the join off: "));
+        }
+    }
+
+    /// `lead` begins the first of its helps. A host that was meant instead joins in the same plan.
+    fn add_removal(&self, finding: &mut Finding, group: &Faults<'_>, lead: &str) {
+        let (mut later, mut steps) =
+            (self.with_quorum(true), Finding { help: Vec::new(), ..finding.clone() });
+        let names: Vec<_> =
+            group.iter().filter_map(|(place, _)| later.remove_entry(place)).collect();
+        if !names.is_empty() {
+            then(&mut steps, &later, &format!("take {} out of `members`", listed(names)));
+        }
+        let meant: Vec<_> = self.outage.waiting_to_be_added().map(|(place, _)| place).collect();
+        self.add_entries(&mut steps, &mut later, meant.iter().copied());
+        let joins = (!meant.is_empty())
+            .then(|| format!(", and let {} join", listed(meant.iter().map(|it| &it.name))));
+        let step = format!("remove {} from the cluster{}", them(group), joins.unwrap_or_default());
+        self.add_change(&mut steps, &mut later, group, &step);
+        if let Some(first) = steps.help.first_mut() {
+            *first = format!("{lead}{}", first.as_str()).into();
+        }
+        finding.details = steps.details;
+        finding.help.extend(steps.help);
+    }
+
+    fn add_entries<'p>(
+        &self,
+        finding: &mut Finding,
+        later: &mut Prospect,
+        places: impl Iterator<Item = &'p Place<'p>>,
+    ) {
+        let mut edits: Vec<_> =
+            places.filter_map(|place| later.add_entry(self.outage, place)).collect();
+        edits.extend(later.allow_even_voters(self.outage));
+        for edit in edits {
+            then(finding, later, &edit);
+        }
+    }
+
+    /// A remedy names the members that a step is for, unless it is for all that are down.
+    fn them(&self, members: &[&(&Place<'_>, Fault)]) -> String {
+        if members.len() == self.all.len() {
+            return them(members).to_owned();
+        }
+        listed(members.iter().map(|(place, _)| &place.name))
+    }
+
+    /// The cluster once it has a quorum and, if `is_last`, once the other members are started and the hosts are back.
+    fn with_quorum(&self, is_last: bool) -> Prospect {
+        let returns = |(place, fault): &(&Place<'_>, Fault)| {
+            is_last && !fault.runs && (can_come_back(place, fault) || place.seen.is_none())
+        };
+        if self.way_back == WayBack::HasQuorum && !self.all.iter().any(returns) {
+            return self.prospect.clone();
+        }
+        let is_back = |one: &&(&Place<'_>, Fault)| one.1.runs || returns(one);
+        let lost = self.all.iter().filter(|one| !is_back(one));
+        let lost: Vec<_> = lost.filter_map(|(place, _)| Some(place.member.as_ref()?.id)).collect();
+        self.prospect.clone().with_quorum(&lost)
+    }
+}
+
+/// Adds the next step of a remedy, through the engine.
+fn then(finding: &mut Finding, prospect: &Prospect, help: &str) {
+    let order = if finding.help.is_empty() { "" } else { THEN };
+    prospect.offer(finding, &format!("{order}{help}"));
+}
+
+pub(super) fn apply(flag: &str, faults: &[&(&Place<'_>, Fault)]) -> String {
+    let flags = faults.iter().flat_map(|(place, _)| [flag, &place.name]);
+    format!("`etcdplan apply -f FILE {}`", shell_words::join(flags))
+}
+
+const fn them<T>(members: &[T]) -> &'static str {
+    if members.len() == 1 { "it" } else { "them" }
+}
