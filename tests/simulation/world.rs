@@ -357,9 +357,10 @@ impl World {
     /// Whether there is no backup, and no member has its data.
     pub fn has_lost_everything(&self) -> bool {
         let is_current = |data: &Data| {
-            self.committed.as_ref().is_some_and(|last| {
-                last.member(data.member).is_some() || data.replica.generation > last.generation
-            })
+            self.is_meant(data)
+                && self.committed.as_ref().is_some_and(|last| {
+                    last.member(data.member).is_some() || data.replica.generation > last.generation
+                })
         };
         self.backups.is_empty()
             && !self

@@ -8,10 +8,10 @@ use etcdplan::internal::Exit;
 use crate::help::chores::Chore;
 use crate::help::reading::{Reader, clauses};
 use crate::help::{Advice, MOST_COMMANDS};
-use crate::laws::Law;
+use crate::laws::{Exemption, Law};
 use crate::operator::Life;
 use crate::story::{Command, FaultKind};
-use crate::world::Data;
+use crate::world::{Data, Power};
 
 /// What the operator does after a step of a remedy.
 #[derive(PartialEq)]
@@ -102,7 +102,17 @@ impl Life {
             });
             return Ok(if shows_more { Next::AsksAgain } else { Next::GoesOn });
         }
+        let replaces_host = step.file != self.file;
         self.follow(step, None);
+        let is_off =
+            |host: &u8| self.world.hosts.get(host).is_some_and(|it| it.power == Power::Off);
+        if let Some(host) = self.file.members.iter().map(|entry| entry.host).find(is_off)
+            && self.last_code() == "E0510"
+            && self.judge.exempts(Exemption::TheHostOfAnEntryIsOff, replaces_host)
+        {
+            self.do_chore(Chore::PowerOn(host));
+            self.follow(&Advice::new(&step.file, step.command.clone()), None);
+        }
         if self.last.iter().any(|(_, output)| {
             output.exit != Some(Exit::Done) && !(output.has_acted && output.is_complete)
         }) {

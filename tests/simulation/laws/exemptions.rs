@@ -34,6 +34,9 @@ pub enum Exemption {
     /// A member has begun again on an empty disk, and the host with the last writes is off. The advice starts a stale
     /// member, which the empty one elects, and nothing says that those writes are lost.
     AnEmptyMemberVotes,
+    /// The file has an entry that is no member, and whose host is off. `doctor` only warns of that host, and the
+    /// command that it advises for another host that is gone is refused until the operator has powered it on.
+    TheHostOfAnEntryIsOff,
 }
 
 impl Judge {
