@@ -170,9 +170,9 @@ impl EtcdLog {
         };
         let gravest = all.iter().filter(|line| !is_past(line)).map(|line| line.weight).max();
         let is_fatal = gravest == Some(Weight::Fatal);
-        let is_last = |line: &Line| Some(line.weight) == gravest && !is_past(line);
-        let messages = distinct(&is_last);
-        let mut earlier = distinct(&|line| line.weight == Weight::Failure && !is_last(line));
+        let is_gravest = |line: &Line| Some(line.weight) == gravest && !is_past(line);
+        let messages = distinct(&is_gravest);
+        let mut earlier = distinct(&|line| line.weight == Weight::Failure && !is_gravest(line));
         earlier.retain(|text| !messages.contains(text));
         let was_asked_to_stop = was_asked_to_stop && !is_fatal;
         Self { messages, was_asked_to_stop, is_fatal, earlier, complaints }
@@ -262,6 +262,10 @@ fn read_line(line: &str) -> Line {
         (None, Some((head, text))) if head.ends_with(" C") => (Weight::Fatal, text.to_owned()),
         (None, Some((head, text))) if head.ends_with(" E") || head.ends_with(" W") => {
             (Weight::Failure, text.to_owned())
+        }
+        // It logs this as information. With its time, no repetition would be recognized.
+        (None, Some((_, text))) if text.contains("rejected connection") => {
+            (Weight::Remark, text.to_owned())
         }
         _ => (Weight::Remark, line.trim().to_owned()),
     };
