@@ -197,13 +197,13 @@ fn a_stale_member_that_is_forced_does_not_win() {
         let mut save = Command::new(sandbox.desk.etcd.with_file_name("etcdctl"));
         save.args(["--endpoints", &url, "snapshot", "save"]).arg(sandbox.path(2, "saved.db"));
         let (saved, causes) = (save.output(), sandbox.causes());
-        let unconfirmed = sandbox.desk.command(&format!("apply {FILE} --no-input")).output();
+        let plan = sandbox.desk.command(&format!("plan {FILE} --check-hosts")).output();
         forced.kill().unwrap();
         forced.wait().unwrap();
         assert!(saved.unwrap().status.success());
         assert_eq!(causes, ["infra0,infra1 split choose"]);
-        let unconfirmed = String::from_utf8(unconfirmed.unwrap().stderr).unwrap();
-        assert!(unconfirmed.contains("W0348"), "{unconfirmed}");
+        let plan = String::from_utf8(plan.unwrap().stdout).unwrap();
+        assert!(plan.contains("W0348"), "{plan}");
 
         let data = sandbox.path(2, "data");
         fs::rename(data.join("member"), data.join("member-of-another-cluster")).unwrap();

@@ -44,7 +44,8 @@ fn members_trust_a_ca_before_it_is_used() {
         let mut bed = bed(trusted);
         bed.ask_for("ETCD_PEER_CERT_FILE", "/new.pem");
         bed.ask_for(CA, "/both");
-        assert_eq!(bed.findings().contains("`/old-ca` of m1 lacks `CN=ca`"), is_refused);
+        let namesake = "`/old-ca` of m1 has another CA than the `CN=ca` that signed";
+        assert_eq!(bed.findings().contains(namesake), is_refused);
         assert_eq!(bed.findings().contains("E0522"), is_refused, "{}", bed.findings());
     }
 }
