@@ -98,7 +98,7 @@ impl Life {
                 let number = self.world.spare_host();
                 self.world.host(number);
                 let Entry { is_learner, has_tls, .. } = *entry;
-                *entry = Entry { is_learner, has_tls, ..Entry::new(number) };
+                *entry = Entry { has_tls, is_learner, ..Entry::new(number) };
             }
         }
         file

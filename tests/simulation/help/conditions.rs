@@ -78,8 +78,10 @@ const CONDITIONS: &[Condition] = &[
     (&["` into the file until"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
     (&["after the repair of"], |it| it.hosts_would_start()),
     (&["if its members are only stopped"], |it| it.has_majority_its_data()),
-    (&["if it is gone for good, put", "or its host is gone"], |it| {
-        it.hosts().iter().any(|host| it.is_gone(*host))
+    (&["if it is gone for good, put"], |it| it.hosts().iter().any(|host| it.is_gone(*host))),
+    // This is about the member of the finding, whoever the help lets join in its place.
+    (&["or its host is gone"], |it| {
+        Reader { help: "", ..it }.hosts().iter().any(|host| it.is_gone(*host))
     }),
     (&["only if you have lost"], |it| {
         it.world().hosts.values().all(|host| host.power != Power::Off)

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use etcdplan::finding::Finding;
 use etcdplan::internal::Exit;
+use etcdplan::text::Text;
 
 use crate::help::chores::Chore;
 use crate::help::reading::{Reader, clauses};
@@ -60,7 +61,7 @@ impl Life {
     fn follow_remedies(&mut self, problems: &[Finding]) -> Result<(), String> {
         let mut done = Vec::new();
         for finding in problems {
-            let helps = finding.help.iter().map(|help| help.as_str());
+            let helps = finding.help.iter().map(Text::as_str);
             let mut applies = true;
             for help in helps.take_while(|help| !help.starts_with("or, ")) {
                 if help.starts_with("then ") && !applies {

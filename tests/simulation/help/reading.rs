@@ -4,6 +4,7 @@ use std::fmt;
 
 use etcdplan::finding::Finding;
 use etcdplan::survey::ListedMember;
+use etcdplan::text::Text;
 
 use crate::help::Advice;
 use crate::operator::Life;
@@ -31,7 +32,8 @@ pub(super) struct NothingToDo;
 pub(super) fn clauses(help: &str) -> Vec<&str> {
     let help = help.trim_start_matches("then ");
     let second = ["; if ", "; only if ", "; otherwise "].iter().find_map(|words| help.find(words));
-    second.map_or(vec![help], |at| vec![&help[..at], &help[at + 2..]])
+    let halves = second.map(|at| help.split_at(at));
+    halves.map_or(vec![help], |(first, second)| vec![first, second.trim_start_matches("; ")])
 }
 
 impl<'a> Reader<'a> {
@@ -128,7 +130,7 @@ impl<'a> Reader<'a> {
         is_border: fn(char) -> bool,
         find: impl Fn(&str) -> Option<T>,
     ) -> Vec<T> {
-        let details: Vec<_> = self.finding.details.iter().map(|line| line.as_str()).collect();
+        let details: Vec<_> = self.finding.details.iter().map(Text::as_str).collect();
         let texts = [self.help, self.finding.message.as_str(), &details.join(" ")];
         let names_its_own =
             self.words().any(|word| word.parse::<Entry>().is_ok_and(|it| it.name() == word));

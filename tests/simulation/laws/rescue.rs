@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::laws::{Exemption, Judge, Law};
 use crate::operator::Output;
 use crate::story::File;
-use crate::world::{Data, Host, Power, Replica, Wal, World, host_number};
+use crate::world::{Data, Host, Power, Replica, Settings, Wal, World, host_number};
 
 /// What the hosts had when `doctor` was first asked.
 #[derive(Clone, Debug)]
@@ -48,7 +48,7 @@ impl Judge {
             at_stake: on_disks.map(|data| Rc::clone(&data.replica)).collect(),
             had_lost_writes,
             had_empty_voter,
-            has_tls: settings.all(|settings| settings.has_tls()),
+            has_tls: settings.all(Settings::has_tls),
             is_loss_announced: false,
         });
     }

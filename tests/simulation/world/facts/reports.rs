@@ -86,7 +86,7 @@ impl World {
             Wal::Empty => facts["data"]["state"] = "emptyLog".into(),
             Wal::Deleted => {
                 (facts["data"]["state"], facts["data"]["owner"]) =
-                    ("withoutLog".into(), Value::Null)
+                    ("withoutLog".into(), Value::Null);
             }
         }
         facts["data"]["history"] = self.history(data, address);
