@@ -68,9 +68,10 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     let source = reads_hosts.then_some(source);
     let name = wanted.map(|wanted| wanted.topology.cluster.name.as_str()).or(login.ssh.host());
     let measuring = async {
-        measure(args, cluster.as_ref().map_err(Clone::clone)?, wanted, source, console).await
+        let cluster = cluster.as_ref().map_err(Clone::clone)?;
+        Box::pin(measure(args, cluster, wanted, source, console)).await
     };
-    match (Box::pin(measuring).await, source) {
+    match (measuring.await, source) {
         (Err(why), Some(source)) if why.iter().all(hosts::may_be_outage) => {
             console.redraw("Reading the hosts");
             let examined = source.examine(None).await?;

@@ -155,7 +155,7 @@ impl Advisor<'_> {
         };
         let seen = if let Task::Recover { .. } = offer.request.task {
             let (remains, hosts) = (remains()?, evidence.hosts.clone());
-            Recording { evidence: Evidence { remains, hosts, ..<_>::default() }, ..<_>::default() }
+            Recording { evidence: Evidence { hosts, remains, ..<_>::default() }, ..<_>::default() }
         } else {
             let live = live.cloned().unwrap_or_default();
             let mut seen = Recording { live, evidence: evidence.clone() };

@@ -4,6 +4,7 @@ use super::log_patterns::{cause_in, last_errors};
 use super::{Fault, Outage, Place};
 use crate::base::amount::age;
 use crate::base::text::{Text, shortened};
+use crate::base::url::Url;
 use crate::evidence::etcd_log::Complaint;
 use crate::evidence::hosts::{HostFacts, Kubelet, LastStart, ManifestState, RunState, Supervisor};
 use crate::plan::start_obstacles::Cause;
@@ -103,7 +104,7 @@ impl Outage<'_> {
         let member = place.member.iter();
         // etcd writes ids without leading zeros.
         let ids = member.clone().map(|member| format!("{:x}", member.id.0));
-        let hosts = member.flat_map(|member| &member.peer_urls).map(|url| url.canonical_host());
+        let hosts = member.flat_map(|member| &member.peer_urls).map(Url::canonical_host);
         let names: Vec<_> = ids.chain(hosts).collect();
         let peers = self.places.iter().filter(move |peer| peer.site != place.site && peer.runs());
         let all = peers.filter_map(|peer| Some((peer, &peer.seen?.1.log.complaints)));

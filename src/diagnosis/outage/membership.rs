@@ -227,7 +227,7 @@ impl Place<'_> {
             format!("its settings have `{own}`, but its peers look for it at `{listed}`");
         let fault = Fault::new(Cause::OtherAddress, vec![self.at_host(&evidence)]);
         let is_new = !clients.is_empty() && clients != member.client_urls;
-        let clients = is_new.then(|| format!(" the client URL `{clients}`,")).unwrap_or_default();
+        let clients = if is_new { format!(" the client URL `{clients}`,") } else { String::new() };
         let name = &self.name;
         Some(fault.repaired_by(format!(
             "give {name} in `members` the peer URL `{own}`,{clients} and `data: inPlace`"

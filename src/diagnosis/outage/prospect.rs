@@ -109,10 +109,10 @@ impl Prospect {
                 .find(|it| it.member.as_ref().is_some_and(|it| it.id == member.id))
             {
                 Some(place) if place.site.data().is_some() => {
-                    helps.extend(self.add_entry(outage, place))
+                    helps.extend(self.add_entry(outage, place));
                 }
                 _ if member.endpoint.is_some() => {
-                    helps.push(self.push_entry(new_entry(outage, member, None)))
+                    helps.push(self.push_entry(new_entry(outage, member, None)));
                 }
                 _ => {}
             }
