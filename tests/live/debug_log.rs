@@ -24,6 +24,13 @@ fn log(servers: &Servers, line: &str, code: i32) -> Vec<String> {
     stderr.lines().filter_map(|line| Some(line.split_once("s DEBUG ")?.1.to_owned())).collect()
 }
 
+/// Of a cluster with at least two members.
+fn a_follower(servers: &Servers) -> usize {
+    let json = servers.etcdctl(&["endpoint", "status", "--write-out", "json"]);
+    let m1 = &serde_json::from_str::<serde_json::Value>(&json).unwrap()[0]["Status"];
+    if m1["leader"] == m1["header"]["member_id"] { 2 } else { 1 }
+}
+
 #[track_caller]
 fn assert_has(log: &[String], start: &str, end: &str) {
     let is_there = log.iter().any(|line| line.starts_with(start) && line.ends_with(end));
@@ -66,10 +73,12 @@ fn the_log_has_each_call_and_hook_and_no_secret() {
     assert!(lines.iter().all(|line| own.iter().any(|start| line.starts_with(start))), "{all}");
 
     fs::write(servers.file("password"), "wrong").unwrap();
-    servers.kill(3);
-    let (lines, m3) = (log(&servers, "status -f logged.yaml", 1), servers.client_url(3));
+    // During an election, etcd answers a login with "leader changed" instead of judging the password.
+    let follower = a_follower(&servers);
+    servers.kill(follower);
+    let (lines, dead) = (log(&servers, "status -f logged.yaml", 1), servers.client_url(follower));
     assert_has(&lines, "gRPC ", "authentication failed, invalid user ID or password");
-    assert_has(&lines, &format!("using no answer from {m3}: "), "");
+    assert_has(&lines, &format!("using no answer from {dead}: "), "");
 }
 
 #[test]

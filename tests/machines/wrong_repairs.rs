@@ -239,7 +239,7 @@ fn follow(help: &str) {
             file["members"].as_sequence_mut().unwrap().extend::<Vec<serde_yaml::Value>>(entries);
         }),
         ["members", _, "data: inPlace"] => {
-            operator::edit_member(2, |entry| entry["data"] = "inPlace".into())
+            operator::edit_member(2, |entry| entry["data"] = "inPlace".into());
         }
         ["policy.allowEvenVoters: true"] => {
             operator::edit(|file| file["policy"]["allowEvenVoters"] = true.into());
