@@ -117,7 +117,9 @@ fn difference(host: &Host, printed: &str) -> Option<String> {
     let etcd = host.etcd();
     let mut stored: Values = etcd.stored.values();
     stored.retain(|key, _| key.flag().is_some() || is_wanted(key));
-    let expected_faults: Vec<_> = etcd.faults.into_iter().map(|fault| fault.why).collect();
+    // A process does not know from which file a variable came.
+    let expected_faults: Vec<_> =
+        etcd.faults.iter().filter_map(|it| it.why.split("; the variable is in ").next()).collect();
     (stored != running || expected_faults != faults)
         .then(|| format!("read {stored:?} {expected_faults:?}\nbut {running:?} {arguments:?}"))
 }
