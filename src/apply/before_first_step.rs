@@ -145,7 +145,16 @@ async fn check_hosts(
         let earlier = last_apply::reboots(cluster, &now).await.unwrap_or_default();
         left = left.without_begun_reboots(&earlier);
     }
-    hosts.check(&left).await
+    let checked = hosts.check(&left).await;
+    // Nobody should repair a host for a plan that a later apply has outdated.
+    if checked.is_err()
+        && matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep)
+        && let Ok(now) = cluster.look().await
+        && let Some(outdated) = now.apply_since(&plan.base, &plan.plan_id)
+    {
+        return Err(outdated.into());
+    }
+    checked
 }
 
 /// Refuses to destroy a cluster while another one answers at its endpoints: the operator may mean that one.

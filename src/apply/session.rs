@@ -375,7 +375,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             && !self.continues_outage().await
         {
             if !self.lock.is_held() {
-                return Err(no_lock.into());
+                return Err(self.with_way_to_quorum(no_lock).await.into());
             }
             // The last action may have ended the quorum, without which no lock is renewed or taken. It may also have
             // given the members other URLs, which the renewal learns from an observation.

@@ -22,6 +22,9 @@ pub(crate) const TO_KEEP: &str = "to keep the data of ";
 pub(crate) const HOW_TO_REPORT: &str = "to report this, run the same command with `ETCDPLAN_LOG=debug`, and send all \
     of its output to the maintainers of etcdplan";
 
+/// The plan of a move needs each of its hosts.
+pub(crate) const CONTINUE_THE_MOVE: &str = "if a move was interrupted, and no host is lost: run that command again, with its file or its saved plan";
+
 /// One way to fix a problem.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Help(pub Vec<Part>);

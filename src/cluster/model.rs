@@ -296,7 +296,12 @@ impl ClusterModel {
                 .help("start the members that are down: a majority brings the cluster back")
                 .help("if their data is lost for good: `etcdplan recover -f FILE`")
         } else if most(could_work) {
-            kept_apart()
+            // `all` would be refused if the host of a member that is down does not answer.
+            let is_one_down = self.voters().any(|(_, voter)| !voter.health.may_run());
+            let isolated = self.voters().filter(|(_, voter)| voter.health == Health::Isolated);
+            let names: Vec<&str> =
+                isolated.map(|(name, _)| &**name).filter(|_| is_one_down).collect();
+            if names.is_empty() { kept_apart() } else { needs_restart(&names.join(" --restart ")) }
         } else if self.leader.is_some()
             && most(|health| matches!(health, Health::Healthy | Health::Corrupt))
         {
@@ -353,9 +358,13 @@ pub(crate) fn is_same_start(before: Option<u64>, now: Option<u64>) -> bool {
 
 /// The finding for voters that are enough for a quorum, but cannot all reach each other.
 pub fn kept_apart() -> Finding {
+    needs_restart("all")
+}
+
+fn needs_restart(members: &str) -> Finding {
     Finding::not_yet("E0481", "enough voters run, but they cannot all reach each other")
         .help("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates")
-        .help("if the fix needs a restart, and at least one member answers: `--restart all --allow-outage`")
+        .help(format!("if the fix needs a restart, and at least one member answers, use a file that changes nothing else: `--restart {members} --allow-outage`"))
         .help("if no member answers: restart etcd manually on each host")
 }
 

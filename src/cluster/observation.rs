@@ -208,6 +208,18 @@ impl Observation {
         self.standing().healthy > 0 && self.leader.is_some()
     }
 
+    /// Whether it has a leader, a voter that serves, and no alarm.
+    pub(crate) fn takes_writes(&self) -> bool {
+        let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
+        self.serves() && !alarms.iter().any(|alarm| self.disturbances.contains_key(alarm))
+    }
+
+    /// The members that do not serve. One that only lags is not among them.
+    pub(crate) fn down(&self) -> impl Iterator<Item = MemberId> {
+        let members = self.members.iter();
+        members.filter(|it| !matches!(it.health, Health::Healthy | Health::Behind)).map(|it| it.id)
+    }
+
     /// The finding for this disturbance, with its evidence, if it was observed.
     pub fn disturbance(&self, what: Disturbance) -> Option<Finding> {
         self.disturbances.get(&what).map(|evidence| what.finding().detail(evidence.as_str()))

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::Finding;
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostReport, Hosts, Owner, RunState, Site};
+use crate::evidence::hosts::{HostReport, Hosts, Owner, RunState, Seen, Site};
 use crate::evidence::recording::Evidence;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::Cause;
@@ -78,7 +78,8 @@ impl HostEvidence {
     }
 
     pub(crate) fn verdict(&self, file: PlanInput<'_>) -> HostVerdict {
-        let outage = Outage::new(self, file);
+        let evidence = self.with_unread_joins(file.topology);
+        let outage = Outage::new(&evidence, file);
         let (faults, waiting) = outage.faults();
         let known = faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != Cause::Unknown);
         let explained = known
@@ -106,6 +107,31 @@ impl HostEvidence {
         };
         HostVerdict { incidents, has_a_cause, explained, risks }
     }
+
+    /// If no member answers, only the hosts of the file are read. A member that was added elsewhere has a vote all the same.
+    fn with_unread_joins(&self, topology: &Topology) -> Self {
+        let histories = self.reports.iter().filter_map(|report| report.site.history());
+        let newest = histories.max_by_key(|it| (it.removed.len(), it.revision, it.members.len()));
+        let listed = newest.filter(|_| self.live.is_none()).map_or(&[][..], |it| &it.members);
+        let unread = listed.iter().filter(|member| {
+            member.name.is_none()
+                && listed.iter().any(|other| other.name.is_some())
+                && topology.members.iter().all(|it| !it.peer_urls.shares_host(&member.peer_urls))
+        });
+        let reports = unread.map(|member| {
+            let host = member.peer_urls.first_host().to_owned();
+            let why = Finding::error("E0510", format!("`{host}` was not read: the file lacks it"));
+            let seen = Seen::Failure(why.into());
+            HostReport {
+                site: Site { host, entry: None, member_id: Some(member.id), seen },
+                last_start: None,
+            }
+        });
+        Self {
+            live: self.live.clone(),
+            reports: self.reports.iter().cloned().chain(reports).collect(),
+        }
+    }
 }
 
 /// The problems that `doctor --hosts` finds on the hosts, for the tests.
@@ -122,6 +148,15 @@ impl<'a> Outage<'a> {
     fn new(evidence: &'a HostEvidence, file: PlanInput<'a>) -> Self {
         let (live, topology) = (evidence.live.as_ref(), file.topology);
         let sites = || evidence.reports.iter().map(|report| &report.site);
+        // After `force-new-cluster`, a copy answers in the name of the member whose data it has.
+        let is_impostor = |site: &Site| {
+            site.facts().is_ok_and(|facts| facts.process.is_some() && facts.is_forced())
+                && !site.is_home_of_its_data(topology)
+                && sites().any(|other| {
+                    other.is_home_of_its_data(topology) && other.owner() == site.owner()
+                })
+        };
+        let live = live.filter(|_| !sites().any(is_impostor));
         let mut owners: Vec<_> = sites().filter_map(|site| site.data()?.owner).collect();
         let named = live.map(|live| live.cluster_id).or(topology.cluster.id);
         owners.sort_by_key(|owner| Some(owner.cluster) != named);
@@ -133,8 +168,9 @@ impl<'a> Outage<'a> {
         let cluster = if serving.is_some() { named } else { most.or(named) };
         let is_contested = topology.cluster.id.is_none() && most.is_some() && most != cluster;
         let is_candidate = |site: &&Site| {
-            site.data().and_then(|data| data.owner).is_some_and(|it| Some(it.cluster) == cluster)
+            site.owner().is_some_and(|it| Some(it.cluster) == cluster)
                 && serving.is_none_or(|live| !site.has_idle_data(live))
+                && !is_impostor(site)
         };
         // Who has removed a member knows more than that member.
         let anchor = sites().filter(is_candidate).max_by_key(|site| {
@@ -160,7 +196,7 @@ impl<'a> Outage<'a> {
 
     /// The same hosts, if the data at this site were that of the cluster.
     fn as_seen_from(&self, anchor: &'a Site) -> Self {
-        let cluster = anchor.data().and_then(|data| data.owner).map(|owner| owner.cluster);
+        let cluster = anchor.owner().map(|owner| owner.cluster);
         Self::of_cluster(self.reports, self.file, None, cluster, Some(anchor))
     }
 
@@ -239,7 +275,10 @@ impl<'a> Outage<'a> {
             return None;
         }
         let mut fault = self.on_host(place)?.fault();
-        let was_forced_out = || self.places.iter().any(|other| other.site.has_removed(place.site));
+        let was_forced_out = || {
+            let is_forced = |other: &Place<'_>| other.seen.is_some_and(|(it, _)| it.is_forced());
+            self.places.iter().any(|other| other.site.has_removed(place.site) || is_forced(other))
+        };
         match fault.cause {
             // Its log repeats what a member that has left the cluster told it.
             Cause::Removed if was_forced_out() => fault.cause = Cause::Stopped,

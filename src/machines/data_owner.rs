@@ -102,6 +102,7 @@ pub async fn check_before_start(
         Inspected::Empty => None,
         Inspected::Found(found) => Some(found.disk),
     };
+    let is_empty = disk.is_none();
     // Data that a recovery has renamed does not count: etcd would not find it.
     let problem = match disk.filter(|disk| disk.state != DiskState::PutAside) {
         None => "has no data".to_owned(),
@@ -111,7 +112,12 @@ pub async fn check_before_start(
         Some(disk) if disk.flaw.is_some() => "has damaged data".to_owned(),
         Some(_) => return Ok(()),
     };
-    Err(Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help))
+    let moved = format!(
+        "if a move that was given up has left its data on another host, replace it too: `--replace {}`",
+        job.member
+    );
+    let refusal = Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help);
+    Err(if is_empty && !job.replaces_cluster() { refusal.help(moved) } else { refusal })
 }
 
 /// Refuses a restore into a data directory with too little room. Sizes are in bytes.

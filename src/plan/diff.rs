@@ -99,6 +99,7 @@ pub(crate) fn between(
     let Pairing { kept, missing, mut surplus } = pair(topology, live)?;
     let mut refusals: Vec<_> = asked.unknown(topology).collect();
     let (mut changes, keeps_any) = (Vec::new(), !kept.is_empty());
+    let keeps_a_version = kept.iter().any(|(_, old)| old.version.is_some());
     for (wanted, old) in kept {
         let machine = match wanted.data {
             DataPolicy::InPlace => Machine::Same,
@@ -119,10 +120,11 @@ pub(crate) fn between(
             (None, _) => (ChangeKind::Remove, "not in the file"),
             _ => (ChangeKind::Replace, "the file has another member instead"),
         };
-        // The new member runs beside the old one for a while. If a member stays, its own refusal says the same.
-        let pair = wanted.zip(old).filter(|_| !keeps_any);
+        // A member that is new or was down runs beside the old one for a while. If a running member stays, its own refusal
+        // says the same.
+        let beside = old.filter(|_| !keeps_a_version && (keeps_any || wanted.is_some()));
         refusals.extend(
-            pair.and_then(|(_, old)| refuse_version(&old.to_string().into(), old, topology, live)),
+            beside.and_then(|old| refuse_version(&old.to_string().into(), old, topology, live)),
         );
         changes.push(change(kind, reason, wanted, old));
     }

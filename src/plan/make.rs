@@ -42,6 +42,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     if seen.evidence.hosts.is_none() {
         draft.warn(less_tls::in_file(&draft, &seen.evidence.settings));
     }
+    draft.add(interrupted_move::check_is_not_moved_twice(&draft, seen));
     interrupted_move::offer_to_continue(&mut draft.plan.findings, seen);
     failed_joins::require_removal(&mut draft, request);
     hooks::require(&mut draft, &request.hooks, &seen.evidence);

@@ -31,7 +31,7 @@ use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::{Draft, Proposal};
 use crate::safety::Limits;
 
-use blockers::{ALWAYS, a_quorum_lives, check};
+use blockers::{ALWAYS, a_quorum_lives, check, data_is_of_another_cluster};
 use roll_back::a_majority_is_out_of_reach;
 use roster::{Roster, RosterEntry, forget_other_clusters, identified};
 use warnings::who_was_a_member;
@@ -67,6 +67,7 @@ pub(super) fn propose(
     check(&[if serving.is_some() { a_majority_is_out_of_reach } else { a_quorum_lives }], &roster)?;
     draft.plan.base = roster.observation(false);
     backup::check_is_own(&roster, serving.is_some())?;
+    check(&[data_is_of_another_cluster], &roster)?;
     check(ALWAYS, &roster)?;
     let lost_unseen = roster.members.iter().filter(|entry| entry.is_given_up());
     draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();

@@ -18,8 +18,8 @@ use crate::topology::DataPolicy;
 /// The warnings that do not belong to a single step. If the plan `has_hosts`, the host checks compare the quota.
 pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
-    if is_recovery && plan.first_stage().lost_quorum().is_some() {
-        // A recovery has its own warnings about what may be lost.
+    if (is_recovery || plan.base.members.is_empty()) && plan.first_stage().lost_quorum().is_some() {
+        // A recovery has its own warnings about what may be lost, and a new cluster has no quorum to lose.
         return bugs_of_next_version(plan).into_iter().collect();
     }
     let of_the_plan = [

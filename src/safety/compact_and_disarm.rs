@@ -57,7 +57,13 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
     if full().all(|member| member.role == Role::Learner) {
         let learners = names(full(), ",");
         return Some(finding.help(format!(
-            "a learner cannot be defragmented, so replace it: `--replace {learners} --allow-outage`"
+            "a learner cannot be defragmented, so replace it, with a file that changes nothing else: `--replace {learners} --allow-outage`"
+        )));
+    }
+    let cut_off = names(full().filter(|member| member.health == Health::Isolated), ",");
+    if !cut_off.is_empty() {
+        return Some(finding.help(format!(
+            "only a healthy member is defragmented, so restart it, with a file that changes nothing else: `--restart {cut_off} --allow-outage`"
         )));
     }
     // A member that was down has neither compacted nor defragmented, so the others show what it could free.

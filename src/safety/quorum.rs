@@ -25,6 +25,12 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
         | Op::Disarm { .. }
         | Op::EnableDowngrade { .. }
         | Op::CancelDowngrade => true,
+        // A learner does not come back until there is a leader.
+        Op::Restart { .. } | Op::Reboot { .. }
+            if case.target().is_some_and(|member| member.role == Role::Learner) =>
+        {
+            true
+        }
         Op::Stop { .. } | Op::Restart { .. } | Op::Reboot { .. } => {
             case.target().is_some_and(is_running_voter) && !case.limits.allow_outage
         }

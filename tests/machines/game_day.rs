@@ -171,16 +171,22 @@ pub(crate) fn story(layout: &Layout) {
         COMPOSE => IN_A_CONTAINER,
         _ => panic!("no incident is written for {}", layout.name),
     };
-    let chosen = env::var("INCIDENTS").ok();
-    let is_chosen = |it: &&Incident| {
-        chosen.as_ref().is_none_or(|all| all.split(' ').any(|name| name == it.name))
-    };
     let faults: Vec<_> =
-        incidents.iter().filter(is_chosen).flat_map(|it| play(layout, it)).collect();
+        chosen(incidents, |it| it.name).into_iter().flat_map(|it| play(layout, it)).collect();
     assert_eq!(faults, [""; 0]);
     if *layout == DEBIAN {
         a_running_member_would_not_come_back(layout);
     }
+}
+
+/// The incidents that the variable `INCIDENTS` names, or else all.
+pub(crate) fn chosen<T>(all: &[T], name: fn(&T) -> &str) -> Vec<&T> {
+    let Ok(names) = env::var("INCIDENTS") else { return all.iter().collect() };
+    let find = |wanted| {
+        let found = all.iter().find(|incident| name(incident) == wanted);
+        found.unwrap_or_else(|| panic!("there is no incident `{wanted}`"))
+    };
+    names.split(' ').map(find).collect()
 }
 
 /// A busy machine may have a slow disk, so only the findings about the hosts count.

@@ -1,7 +1,6 @@
 //! A second game day: incidents from public reports, most of them after a repair that went wrong. The helps of `doctor`
 //! are followed word for word, and must lead to a healthy cluster with all its keys and its TLS.
 
-use std::env;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use serde_json::Value;
 
 use crate::bed::{address, folder, run, wait_for};
 use crate::cluster::{await_health, etcdctl, make_leader};
-use crate::game_day::{FUNCTIONS, doctor};
+use crate::game_day::{FUNCTIONS, chosen, doctor};
 use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY};
 use crate::recovery::{assert_has, name_the_cluster, put};
@@ -176,12 +175,8 @@ change() { for _ in $(seq 30); do etcdctl_h1 member "$@" && return; sleep 1; don
 pub(crate) fn story(layout: &Layout) {
     operator::adopt();
     put("first");
-    let chosen = env::var("INCIDENTS").ok();
-    let is_chosen = |it: &&Incident| {
-        chosen.as_ref().is_none_or(|all| all.split(' ').any(|name| name == it.name))
-    };
     let mut keys = vec!["first"];
-    for incident in INCIDENTS.iter().filter(is_chosen) {
+    for incident in chosen(INCIDENTS, |it| it.name) {
         println!("== {}", incident.name);
         make_leader(1, &[1, 2, 3]);
         keys.extend((incident.name == "forced-new-cluster").then_some("later"));

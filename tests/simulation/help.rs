@@ -134,7 +134,8 @@ impl Life {
         // A recovery has had the file only "until the cluster is back".
         let is_back = !matches!(command, Command::Apply(_))
             && output.has_acted
-            && self.world.leader().is_some();
+            && self.world.leader().is_some()
+            && output.at_the_end.first().is_none_or(|why| why.code != "E0330");
         if is_detour && (is_success || is_back) {
             return Ok(Some(back));
         }

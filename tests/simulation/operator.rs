@@ -126,6 +126,7 @@ impl Life {
     }
 
     pub fn run(&mut self, command: &Command, mishap: Option<Mishap>) {
+        let had_no_leader = self.world.leader().is_none();
         self.judge.begin_command(&self.world);
         let could_record = self.world.takes_writes();
         let (shown, output) = self.play(command, mishap);
@@ -143,7 +144,13 @@ impl Life {
         self.do_what_was_left_to_the_operator(&output);
         if output.has_acted || output.exit.is_none() {
             // No help means that the operator should go on destroying the cluster.
-            if !matches!(command, Command::Apply(flags) if flags.has(Switch::Destroy)) {
+            let destroys = matches!(command, Command::Apply(flags) if flags.has(Switch::Destroy));
+            // As in the cluster's record, upkeep leaves an unfinished change as it is.
+            let is_upkeep = |command: &Command| matches!(command, Command::Apply(flags) if flags.has(Switch::FreeSpace) || !flags.defragment.is_empty());
+            let keeps = is_upkeep(command) && self.unfinished.iter().any(|(_, it)| !is_upkeep(it));
+            // Starts without a leader finish nothing that the cluster has on record.
+            let is_left = self.world.last_apply().is_some_and(|last| last["finished"] == false);
+            if !(destroys || keeps || (output.is_complete && is_left && had_no_leader)) {
                 self.unfinished =
                     (!output.is_complete).then(|| (self.file.clone(), command.clone()));
             }
@@ -283,9 +290,12 @@ impl Life {
         let plan = make(&topology, &seen, &request);
         // The operator names every member whose host is gone, also one that no disk lists.
         let is_unknown = |name: &Name| {
-            plan.findings
-                .iter()
-                .any(|finding| finding.message.as_str().starts_with(&format!("`--lost {name}`:")))
+            let says = |words: String| {
+                plan.findings.iter().any(|finding| finding.message.as_str().starts_with(&words))
+            };
+            let is_typed = flags.lost.iter().any(|typed| typed == &**name);
+            says(format!("`--lost {name}`:"))
+                || (!is_typed && says(format!("`{name}` is not lost")))
         };
         if !seen.evidence.remains.survey.lost.iter().any(is_unknown) {
             return Ok(plan);

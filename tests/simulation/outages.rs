@@ -154,3 +154,13 @@ fn a_defect_refuses_only_the_plans_that_it_would_fail() {
         ends(&format!("{start}\nfile m1 m2 m4\napply"), Exit::Done, "remove m3");
     }
 }
+
+#[test]
+fn a_change_that_falls_short_is_not_on_record_as_finished() {
+    let mut life = ends("cluster m1 driver=exec\nfile m1 m2\nplan", Exit::Done, "");
+    life.world.host(2).installed = 6;
+    life.live(&"apply".parse().unwrap());
+    assert_eq!(life.last.as_ref().unwrap().1.exit, Some(Exit::Refused));
+    let record = life.world.last_apply().unwrap();
+    assert_eq!([&record["finished"], &record["change"]["finished"]], [true, false]);
+}

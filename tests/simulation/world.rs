@@ -363,6 +363,7 @@ impl World {
                 })
         };
         self.backups.is_empty()
+            && self.leader().is_none()
             && !self
                 .hosts
                 .values()

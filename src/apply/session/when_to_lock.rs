@@ -8,7 +8,9 @@ use crate::apply::session::Session;
 use crate::apply::session::last_apply_record::Record;
 use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
 use crate::base::finding::{Finding, Severity};
+use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::Observation;
 use crate::etcd::{LockAttempt, check_lock_age};
 
 /// The lock that keeps other applies out.
@@ -63,14 +65,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let has_quorum = if self.sees_ending_cluster() {
             self.can_lock()
         } else {
-            cluster.standing().has_quorum()
+            cluster.standing().has_quorum() || all_follow(&self.progress.seen)
         };
         matches!(self.lock, RunLock::Wanted { .. }) && has_quorum
     }
 
     pub(super) fn can_lock(&self) -> bool {
         let is_ending = self.sees_ending_cluster() && !self.progress.done.is_empty();
-        self.progress.seen.standing().has_quorum() && !is_ending
+        let seen = &self.progress.seen;
+        (seen.standing().has_quorum() || all_follow(seen)) && !is_ending
     }
 
     /// Whether an earlier run of this change stopped inside its approved outage. Nobody can take the lock
@@ -81,8 +84,24 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
         let Ok(seen) = self.etcd.look().await else { return false };
         !seen.standing().has_quorum()
+            && !all_follow(&seen)
             && self.read_intent(&seen).await.is_ok()
             && self.record.status == Record::Inherited
+    }
+
+    /// No wait brings the lock if too many members are down to write it.
+    pub(super) async fn with_way_to_quorum(&self, mut no_lock: Finding) -> Finding {
+        let lacks_members = |seen: Observation| {
+            !seen.standing().has_quorum() && seen.voters().any(|voter| !voter.health.may_run())
+        };
+        if no_lock.code == "E0441" && self.etcd.look().await.is_ok_and(lacks_members) {
+            let helps = [
+                "start the members that are down: a majority brings the cluster back",
+                "if the cause has passed, run it again",
+            ];
+            no_lock.help.splice(0..0, helps.map(Into::into));
+        }
+        no_lock
     }
 
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
@@ -134,4 +153,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         };
         Ok(())
     }
+}
+
+/// A voter that its peers cannot call counts for no quorum. But it still follows its leader, so the lock can be written.
+fn all_follow(seen: &Observation) -> bool {
+    seen.leader.is_some()
+        && seen.voters().all(|voter| matches!(voter.health, Health::Healthy | Health::Isolated))
 }

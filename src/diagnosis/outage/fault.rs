@@ -13,6 +13,8 @@ pub(crate) struct Fault {
     pub runs: bool,
     /// If not, only its log names the cause, or nothing does.
     pub is_from_facts: bool,
+    /// Whether the operator must rename its data. A join renames that of a removed member itself, but no other.
+    pub needs_rename: bool,
     /// The first line says the most.
     pub evidence: Vec<Text>,
     /// What the operator must do on the host first, in this order.
@@ -21,7 +23,8 @@ pub(crate) struct Fault {
 
 impl Fault {
     pub(super) const fn new(cause: Cause, evidence: Vec<Text>) -> Self {
-        Self { cause, runs: false, is_from_facts: true, evidence, repairs: Vec::new() }
+        let repairs = Vec::new();
+        Self { cause, runs: false, is_from_facts: true, needs_rename: false, evidence, repairs }
     }
 
     /// Whether all that is known is that its process runs, and what that has logged.
@@ -37,8 +40,8 @@ impl Fault {
 
     /// Whether the host has data that must not run in this cluster.
     pub(super) const fn has_foreign_data(&self) -> bool {
-        use Cause::{CopiedData, OldData, OtherCluster, OwnCluster, Removed};
-        matches!(self.cause, Removed | OldData | OtherCluster | OwnCluster | CopiedData)
+        use Cause::{CopiedData, EmptyData, OldData, OtherCluster, OwnCluster, Removed};
+        matches!(self.cause, Removed | OldData | OtherCluster | OwnCluster | CopiedData | EmptyData)
     }
 
     pub(super) fn repaired_by(mut self, repair: impl Into<Text>) -> Self {
@@ -75,6 +78,7 @@ impl Fault {
             Cause::OtherCluster => format!("belong{s} to another cluster, and must stay down"),
             Cause::OwnCluster => format!("{was} added, but {has} begun {its} own cluster"),
             Cause::CopiedData => format!("{has} a copy of the data of another member"),
+            Cause::EmptyData => format!("{has} begun again on an empty disk, and must not vote"),
             Cause::NotJoined => format!("{was} added, but {has} not joined"),
             Cause::NotAdded => format!("cannot join, because the member list lacks {its} address"),
             Cause::OtherAddress => format!("{has} another address in the member list"),

@@ -69,6 +69,9 @@ impl Outage<'_> {
     /// The last distinct things that the other members have logged about this one.
     pub(super) fn words_of_peers(&self, place: &Place<'_>) -> Vec<Text> {
         let mut all: Vec<_> = self.complaints_about(place).collect();
+        // That only says that no process is there.
+        let has_ended = place.seen.is_some_and(|(_, last)| last.state.has_ended());
+        all.retain(|(_, it)| !(has_ended && it.text.as_str().ends_with("connection refused")));
         all.sort_by_key(|(_, complaint)| complaint.text.clone());
         all.dedup_by_key(|(_, complaint)| complaint.text.clone());
         all.sort_by_key(|(_, complaint)| std::cmp::Reverse(complaint.times));

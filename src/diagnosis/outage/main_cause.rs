@@ -334,6 +334,13 @@ impl MemberOnHost<'_> {
             (RunState::Running, Some((cause @ (Cause::Certificates | Cause::Names), _))) => cause,
             (RunState::Running, _) => Cause::Unknown,
             (RunState::Stopped, _) if !log.is_fatal => Cause::Stopped,
+            // Only a start without data logs this, and the data is back, as after a mount.
+            (_, Some((_, line)))
+                if self.facts.data.state == DataState::Whole
+                    && line.as_str().contains("already been bootstrapped") =>
+            {
+                Cause::Stopped
+            }
             (_, Some((cause, _))) => cause,
             _ => Cause::Unknown,
         };

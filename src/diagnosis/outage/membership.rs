@@ -7,10 +7,12 @@ use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls};
-use crate::cluster::member::{Health, MemberId};
+use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
-use crate::evidence::hosts::{HostFacts, Owner, RunState, StoredMembers, advertised_client_urls};
+use crate::evidence::hosts::{
+    DataDirectory, HostFacts, Owner, RunState, StoredMembers, advertised_client_urls,
+};
 use crate::plan::host_settings::{CLUSTER_STATE, urls};
 use crate::plan::start_obstacles::Cause;
 
@@ -54,6 +56,8 @@ impl Outage<'_> {
             (other_cluster, format!("cluster {cluster}, and its peers have {ours}"))
         } else if anchor.is_some_and(|anchor| place.site.is_of_other_cluster_than(anchor)) {
             (other_cluster, "a second cluster with the same id, which began on empty disks".into())
+        } else if let Some(original) = self.original(place, member) {
+            (Cause::CopiedData, format!("{original}, whose host has it too"))
         } else if anchor.is_some_and(|anchor| place.site.has_removed(anchor)) {
             (other_cluster, "a member that has dropped its peers, as by `force-new-cluster`".into())
         } else if self.is_removed(member) {
@@ -61,17 +65,51 @@ impl Outage<'_> {
             (pick(Cause::OldData, Cause::Removed), whose)
         } else if self.has_lost_writes_of(place) {
             (other_cluster, "a member with acknowledged writes that its peers have lost".into())
-        } else if let Some(original) = self.original(place, member) {
-            (Cause::CopiedData, format!("{original}, whose host has it too"))
+        } else if self.has_begun_again(place) {
+            (Cause::EmptyData, "a first start, and would elect a leader that lacks writes".into())
         } else {
-            // It runs under that member's id, where no peer looks for it.
-            let is_other =
-                place.member.as_ref().is_some_and(|own| own.id != member) && place.runs();
+            // Data that does not run may be the last of that member, and a recovery may need it.
+            let is_other = place.member.as_ref().is_some_and(|own| own.id != member)
+                && (place.runs() || self.has_quorum() || self.most_have_their_data());
             let other = self.members.iter().find(|listed| listed.id == member && is_other)?;
             (Cause::CopiedData, format!("{other}, and not its own"))
         };
         let evidence = place.at_host(&format!("`{}` has the data of {whose}", facts.data.path));
-        Some(Fault::new(cause, vec![evidence]))
+        // A replacement expects the data of its own member, and a recovery would not leave later writes behind.
+        let needs_rename = !matches!(cause, Cause::Removed | Cause::OldData)
+            || place.member.iter().any(|own| own.id != member && !place.is_unstarted())
+            || (!self.has_quorum() && self.may_have_own_writes(place));
+        Some(Fault { needs_rename, ..Fault::new(cause, vec![evidence]) })
+    }
+
+    fn most_have_their_data(&self) -> bool {
+        let voters = || self.members.iter().filter(|member| member.role == Role::Voter);
+        let has_its_data = |voter: &&LiveMember| {
+            let own = Some(voter.id);
+            let mut sites = self.places.iter().map(|place| place.site);
+            sites.any(|it| it.member_id == own && it.owner().map(|it| it.member) == own)
+        };
+        voters().filter(has_its_data).count() > voters().count() / 2
+    }
+
+    /// Whether a copy may have writes that no other disk has: it has run on, or its original is gone during an outage.
+    pub(super) fn may_be_last_copy(&self, place: &Place<'_>) -> bool {
+        let is_orphan =
+            place.site.owner().is_some_and(|it| self.original(place, it.member).is_none());
+        let is_needed = !self.has_quorum() && !self.most_have_their_data();
+        place.site.may_be_ahead_of_all() || (is_orphan && is_needed && !place.site.has_no_write())
+    }
+
+    /// The members of a new cluster are empty too, but the file has no id for that cluster yet.
+    fn has_begun_again(&self, place: &Place<'_>) -> bool {
+        let is_named = self.file.exists && self.file.topology.cluster.id.is_some();
+        let may_have_writes = |other: &Place<'_>| match other.seen {
+            Some(_) => other.site.history().is_some_and(|history| !history.has_no_write()),
+            None => is_named,
+        };
+        !self.has_quorum()
+            && place.site.data().is_some_and(DataDirectory::is_blank)
+            && self.places.iter().any(may_have_writes)
     }
 
     /// Without a quorum, only the databases of its peers tell.
@@ -87,7 +125,7 @@ impl Outage<'_> {
 
     /// A member that has begun again on an empty disk may have elected a leader that lacks committed writes. A start of
     /// the member that has them would mix two histories.
-    fn has_lost_writes_of(&self, place: &Place<'_>) -> bool {
+    pub(super) fn has_lost_writes_of(&self, place: &Place<'_>) -> bool {
         let serving = self.places.iter().filter(|other| other.serves() && self.has_quorum());
         let compared =
             serving.filter_map(|it| place.site.history()?.last_write_on.get(&it.site.host));
@@ -99,11 +137,7 @@ impl Outage<'_> {
         let is_home = |other: &&Place<'_>| {
             !other.site.is_same_place_as(place.site)
                 && other.member.as_ref().is_some_and(|member| member.id == owner)
-                && other
-                    .site
-                    .data()
-                    .and_then(|data| data.owner)
-                    .is_some_and(|it| it.member == owner)
+                && other.site.owner().is_some_and(|it| it.member == owner)
         };
         let is_copy = place.member.as_ref().is_none_or(|member| member.id != owner);
         self.places.iter().find(is_home).filter(|_| is_copy)?.member.as_ref()

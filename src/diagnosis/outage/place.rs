@@ -27,6 +27,12 @@ impl<'a> Place<'a> {
         let entry = site.entry.as_ref().and_then(|name| topology.member(name));
         let member = match live {
             Some(live) => site.member_id.and_then(|id| live.member(id)).cloned(),
+            None if entry.is_none() && facts.is_none() => {
+                let mut listed =
+                    anchor.and_then(Site::history).into_iter().flat_map(|it| &it.members);
+                let added = listed.find(|it| Some(it.id) == site.member_id && it.name.is_none());
+                added.map(|it| LiveMember { health: Health::Unstarted, ..it.into() })
+            }
             None => entry.and_then(|entry| stored_member(entry, site, anchor)),
         };
         let on_host = || {
@@ -45,7 +51,7 @@ impl<'a> Place<'a> {
         for listed in places.extract_if(.., |place| place.site.entry.is_none()).collect::<Vec<_>>()
         {
             let is_its_entry = |place: &&mut Self| {
-                let owner = place.site.data().and_then(|data| data.owner).map(|owner| owner.member);
+                let owner = place.site.owner().map(|owner| owner.member);
                 place.member.is_none()
                     && owner.is_some_and(|owner| Some(owner) == listed.site.member_id)
                     && (listed.seen.is_none() || listed.site.is_same_place_as(place.site))
@@ -82,7 +88,7 @@ impl<'a> Place<'a> {
 
 /// `None`: the entry is no member, by the database of `anchor`.
 fn stored_member(entry: &MemberSpec, site: &Site, anchor: Option<&Site>) -> Option<LiveMember> {
-    let owner = site.data().and_then(|data| data.owner).map(|owner| owner.member);
+    let owner = site.owner().map(|owner| owner.member);
     let list = anchor.and_then(Site::history).map(|it| it.members.as_slice()).unwrap_or_default();
     let fitting = list.iter().map(LiveMember::from).filter(|member| fits(entry, member));
     let Some(listed) = fitting.max_by_key(|member| Some(member.id) == owner) else {

@@ -58,6 +58,7 @@ impl Prospect {
             damaged: Vec::new(),
             settled: Vec::new(),
         };
+        prospect.hosts.0.iter_mut().filter_map(facts_mut).for_each(|facts| facts.forced_in = None);
         for (place, fault) in faults {
             prospect.repair(place, fault);
             if let Some(member) = outage.on_host(place).filter(|_| !fault.repairs.is_empty()) {
@@ -85,10 +86,14 @@ impl Prospect {
     /// Adds the entry of a host's member to the file, unless it has one. Returns the help for that.
     pub(super) fn add_entry(&mut self, outage: &Outage<'_>, place: &Place<'_>) -> Option<String> {
         let drafted = place.entry(outage.file.topology);
-        if drafted.is_some_and(|entry| self.topology.member(&entry.name).is_some()) {
+        let member = place.member.as_ref();
+        let is_its = |entry: &MemberSpec| match drafted {
+            Some(drafted) => drafted.name == entry.name,
+            None => member.is_some_and(|member| entry.peer_urls == member.peer_urls),
+        };
+        if self.topology.members.iter().any(is_its) {
             return None;
         }
-        let member = place.member.as_ref();
         let entry = drafted.cloned().or_else(|| Some(new_entry(outage, member?, Some(place))))?;
         if let Some(site) = self.site(place) {
             site.entry = Some(entry.name.clone());
@@ -213,14 +218,13 @@ impl Prospect {
             self.stop_member(place);
         }
         let Some(facts) = self.site(place).and_then(facts_mut) else { return };
-        facts.forced_in = None;
         if is_stopped {
             let before = facts.clone();
             facts.readiness.listeners.retain(|listener| !before.is_own(listener));
             (facts.process, facts.is_taken) = (None, false);
         }
         if fault.has_foreign_data() {
-            if renames_by_hand(fault) {
+            if fault.needs_rename {
                 (facts.data.state, facts.data.owner, facts.data.beginning) =
                     (DataState::Empty, None, None);
             }
@@ -247,11 +251,6 @@ impl Prospect {
     fn site(&mut self, place: &Place<'_>) -> Option<&mut Site> {
         self.hosts.0.iter_mut().find(|site| is_same(site, place.site))
     }
-}
-
-/// A join renames the data of a removed member itself, but never touches any other.
-pub(super) const fn renames_by_hand(fault: &Fault) -> bool {
-    matches!(fault.cause, Cause::OtherCluster | Cause::OwnCluster | Cause::CopiedData)
 }
 
 fn shows_member(facts: &HostFacts) -> bool {

@@ -9,8 +9,10 @@ use super::prospect::Prospect;
 use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
 use crate::base::help::HOW_TO_REPORT;
+use crate::base::text::Text;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
+use crate::diagnosis::listed;
 use crate::evidence::hosts::{DataState, HostFacts};
 use crate::plan::start_obstacles::Cause;
 
@@ -86,6 +88,7 @@ impl<'a> Remedies<'a> {
                 incident.finding.help = by_hand(&group);
                 self.add_commands(&mut incident.finding, &group);
                 self.add_way_back_from_join(&mut incident.finding, &group);
+                self.add_way_to_lost_writes(&mut incident.finding, &group);
             }
             let is_unknown = incident.cause == Cause::Unknown;
             incident.finding.help.extend(is_unknown.then(|| HOW_TO_REPORT.into()));
@@ -125,15 +128,15 @@ impl<'a> Remedies<'a> {
         groups
     }
 
-    /// The first incident gets the stops of all foreign data. A recovery is refused while that data runs, and any `apply` may
-    /// let a new member join on its host, which a later stop would hit.
+    /// The first incident gets the stops of all foreign data, and the end of each `force-new-cluster`. A recovery is refused
+    /// until then, and any `apply` may let a new member join on such a host, which a later stop would hit.
     fn move_stops_forward(&self, incidents: &mut [Incident]) {
+        let Some((first, others)) = incidents.split_first_mut() else { return };
         let foreign: Vec<_> =
             self.all.iter().filter(|(_, it)| it.has_foreign_data()).cloned().collect();
-        let (stops, Some((first, others))) = (by_hand(&foreign), incidents.split_first_mut())
-        else {
-            return;
-        };
+        let mut stops = by_hand(&foreign);
+        let unforced = self.outage.places.iter().filter_map(Place::end_of_force);
+        stops.extend(unforced.filter(|help| !stops.contains(help)).collect::<Vec<_>>());
         first.finding.help.retain(|help| !stops.contains(help));
         first.finding.help.splice(0..0, stops.iter().cloned());
         for other in others {
@@ -145,21 +148,37 @@ impl<'a> Remedies<'a> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
         let mut finding = Finding::error("W0305", first.headline(&members));
-        for (_, fault) in group {
+        let beyond_host =
+            |line: Option<&Text>| Some(line?.as_str().split_once("`: ")?.1.to_owned());
+        let same = beyond_host(first.evidence.first());
+        let mut also = Vec::new();
+        for (other, fault) in group {
+            let is_same = same.is_some() && beyond_host(fault.evidence.first()) == same;
+            if other.name != place.name && is_same && fault.repairs == first.repairs {
+                also.push(other.name.clone());
+                continue;
+            }
             let new = fault.evidence.iter().filter(|line| !finding.details.contains(line));
             // Members with the same repairs have nearly the same evidence.
             let is_alike = !finding.details.is_empty() && fault.repairs == first.repairs;
             let lines: Vec<_> = new.take(if is_alike { 1 } else { usize::MAX }).cloned().collect();
             finding.details.extend(lines);
         }
-        if !first.runs && group.iter().all(|(place, fault)| has_data(place, fault)) {
+        let is_data_there =
+            !first.runs && group.iter().all(|(place, fault)| has_data(place, fault));
+        if !also.is_empty() {
+            let data =
+                if is_data_there { "; the data of each is there, with the right ids" } else { "" };
+            finding = finding.detail(format!("it is the same for {}{data}", listed(&also)));
+        } else if is_data_there {
             let whose = if members.len() == 1 { "its data is" } else { "their data is" };
             finding = finding.detail(format!(
                 "{whose} there, with the right ids and headers; no more of it was read"
             ));
         }
         let with_writes = group.iter().filter(|(place, fault)| {
-            fault.has_foreign_data() && self.outage.may_have_own_writes(place)
+            (fault.has_foreign_data() && self.outage.may_have_own_writes(place))
+                || (fault.cause == Cause::CopiedData && self.outage.may_be_last_copy(place))
         });
         let finding = finding.details(with_writes.map(|(place, _)| {
             place.at_host("that data may have acknowledged writes that this cluster lacks")

@@ -19,10 +19,12 @@ struct Side<'a> {
 impl<'a> Outage<'a> {
     /// `None`: no member's data has writes that the cluster lacks.
     pub(super) fn split(&'a self, faults: &Faults<'a>) -> Option<Incident> {
-        // The data of some other cluster on a spare host is no alternative to this one.
+        // Neither a copy nor the data of some other cluster on a spare host can go on as this cluster.
         let was_member = |(place, fault): &&(&Place<'_>, Fault)| {
-            let cluster = place.site.data().and_then(|data| data.owner).map(|owner| owner.cluster);
-            fault.has_foreign_data() && (place.member.is_some() || cluster == self.cluster)
+            let cluster = place.site.owner().map(|owner| owner.cluster);
+            fault.has_foreign_data()
+                && fault.cause != Cause::CopiedData
+                && (place.member.is_some() || cluster == self.cluster)
         };
         let strangers: Vec<_> = faults.iter().filter(was_member).collect();
         let mut sides = Vec::<Side<'a>>::new();
@@ -81,7 +83,7 @@ impl<'a> Outage<'a> {
     pub(super) fn may_have_own_writes(&self, place: &Place<'_>) -> bool {
         let own: Vec<_> = self.own_side().iter().map(|place| place.site).collect();
         if own.is_empty() {
-            let cluster = place.site.data().and_then(|data| data.owner).map(|owner| owner.cluster);
+            let cluster = place.site.owner().map(|owner| owner.cluster);
             return cluster != self.cluster && !place.site.has_no_write();
         }
         !own.contains(&place.site)

@@ -8,7 +8,8 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::ListedMember;
 use crate::config::Key;
-use crate::evidence::hosts::{DataDirectory, History, HostFacts, Site};
+use crate::evidence::hosts::{DataDirectory, DataState, History, HostFacts, Owner, Site};
+use crate::topology::Topology;
 
 impl Site {
     pub(crate) fn data(&self) -> Option<&DataDirectory> {
@@ -17,6 +18,19 @@ impl Site {
 
     pub(crate) fn history(&self) -> Option<&History> {
         self.data()?.history.as_ref()
+    }
+
+    pub(crate) fn owner(&self) -> Option<Owner> {
+        self.data()?.owner
+    }
+
+    /// Whether the file has this host where the data lists its own member.
+    pub(crate) fn is_home_of_its_data(&self, topology: &Topology) -> bool {
+        let entry = self.entry.as_ref().and_then(|name| topology.member(name));
+        self.history().iter().flat_map(|history| &history.members).any(|listed| {
+            self.owner().is_some_and(|owner| owner.member == listed.id)
+                && entry.is_some_and(|entry| entry.peer_urls.shares_host(&listed.peer_urls))
+        })
     }
 
     /// A host may be reached under two names.
@@ -30,7 +44,7 @@ impl Site {
     pub(crate) fn has_idle_data(&self, live: &Observation) -> bool {
         let member = self.member_id.and_then(|id| live.member(id));
         let serving = member.filter(|it| matches!(it.health, Health::Healthy | Health::Behind));
-        self.data().and_then(|data| data.owner).is_some_and(|owner| {
+        self.owner().is_some_and(|owner| {
             serving.is_none_or(|it| (it.id, live.cluster_id) != (owner.member, owner.cluster))
         })
     }
@@ -55,15 +69,21 @@ impl Site {
     }
 
     pub(crate) fn has_removed(&self, other: &Self) -> bool {
-        let owner = other.data().and_then(|data| data.owner);
+        let owner = other.owner();
         let owner = owner.filter(|_| !self.is_of_other_cluster_than(other));
         self.history().zip(owner).is_some_and(|(own, other)| own.removed.contains(&other.member))
     }
 
     pub(crate) fn has_no_write(&self) -> bool {
-        self.history().is_some_and(|own| {
-            own.revision.is_some_and(|it| it <= 1) && own.auth_revision <= Some(1)
-        })
+        self.history().is_some_and(History::has_no_write)
+    }
+
+    /// Whether no other host is known to have its last write, although they were compared or it has run alone.
+    pub(crate) fn may_be_ahead_of_all(&self) -> bool {
+        let is_forced = self.facts().is_ok_and(HostFacts::is_forced);
+        self.history().is_some_and(|History { last_write_on, .. }| {
+            last_write_on.values().all(|has_it| !has_it) && (is_forced || !last_write_on.is_empty())
+        }) && !self.has_no_write()
     }
 
     /// Whether it has changes of users or roles that the other has not come to.
@@ -103,14 +123,27 @@ impl Site {
     fn was_in_a_quorum_with(&self, all: &[&Self], listed: &[LiveMember]) -> bool {
         let Some(own) = self.history() else { return false };
         let is_there = |voter: &&&ListedMember| {
-            let has_it = |site: &&&Self| {
-                site.data().and_then(|data| data.owner).is_some_and(|it| it.member == voter.id)
-            };
+            let has_it = |site: &&&Self| site.owner().is_some_and(|it| it.member == voter.id);
             all.iter().filter(has_it).any(|site| !self.is_apart_from(site, listed))
         };
         let voters: Vec<_> = own.members.iter().filter(|it| it.role == Role::Voter).collect();
         let healthy = voters.iter().filter(is_there).count();
         healthy > 0 && Standing { voters: voters.len(), healthy }.has_quorum()
+    }
+}
+
+impl DataDirectory {
+    /// Whether it has only what a first start writes, before any leader is elected.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.state == DataState::Whole
+            && self.beginning.is_none()
+            && self.history.as_ref().is_some_and(History::has_no_write)
+    }
+}
+
+impl History {
+    pub(crate) fn has_no_write(&self) -> bool {
+        self.revision.is_some_and(|revision| revision <= 1) && self.auth_revision <= Some(1)
     }
 }
 

@@ -65,8 +65,8 @@ fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation)
     let mut disk = Disk { member, cluster, flaw, ..whole(&LiveMember::default(), live) };
     disk.state = if facts.process.is_some() { DiskState::Runs } else { DiskState::Stopped };
     disk.log.beginning = data.beginning;
-    // The disk of a former member would show a shorter log.
-    if cluster != live.cluster_id || live.member(member).is_none() {
+    // The disk of a former member would show a shorter log, and so would one on which its member has begun again.
+    if cluster != live.cluster_id || live.member(member).is_none() || data.is_blank() {
         (disk.log.last, disk.log.committed) = (1, 1);
     }
     Some(disk)
@@ -79,7 +79,7 @@ fn whole(member: &LiveMember, live: &Observation) -> Disk {
         cluster: live.cluster_id,
         state: if member.endpoint.is_some() { DiskState::Runs } else { DiskState::Stopped },
         flaw: None,
-        log: Log { terms: [(1, 2)].into(), last: 2, committed: 2, beginning: None },
+        log: Log { terms: [(1, 1), (2, 2)].into(), last: 2, committed: 2, beginning: None },
         lists: [list.clone(), list],
     }
 }

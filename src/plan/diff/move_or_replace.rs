@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
+use crate::base::help::CONTINUE_THE_MOVE;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine};
 use crate::evidence::given_settings::settings_of;
@@ -82,7 +83,7 @@ pub(super) fn refuse(
         let message = format!("cannot move the data of {name}: it is {}", live.health);
         return Finding::refusal("E0212", message)
         .detail("etcdplan did not see the data on the member's host, and has no record of an interrupted move for this command")
-        .help("if a move was interrupted: run that command again, with its file or its saved plan")
+        .help(CONTINUE_THE_MOVE)
         .help(format!("start {name} where its data is"))
         .help(format!("to discard the member's data, and get a new copy from the leader: `--replace {name}`"))
         .into();

@@ -13,6 +13,7 @@
 //! Without any of these, `diff/move_or_replace.rs` refuses to move a member that is down.
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::CONTINUE_THE_MOVE;
 use crate::cluster::action::Action;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -59,11 +60,29 @@ impl Document {
 pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     let mut steps = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
     if steps.any(|step| matches!(step.op(), Op::MoveData { .. })) {
-        let help =
-            "if a move was interrupted: run that command again, with its file or its saved plan";
-        let lost = findings.iter_mut().filter(|it| code::NO_QUORUM.contains(&&*it.code));
-        lost.for_each(|finding| finding.help.insert(0, help.into()));
+        let with_loss = "if a host is lost since a move was interrupted: run `etcdplan recover -f FILE` with exactly the members, each on the host that has its data";
+        for finding in findings.iter_mut().filter(|it| code::NO_QUORUM.contains(&&*it.code)) {
+            finding.help.splice(0..0, [CONTINUE_THE_MOVE.into(), with_loss.into()]);
+        }
     }
+}
+
+/// A member that has got its new peer URLs is still on its old host. Another move would look for it on the new one.
+pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<Finding> {
+    let mut moves = plan.steps.iter().filter_map(|step| {
+        let Op::MoveData { from, .. } = step.op() else { return None };
+        let begun = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
+        let mut own = begun.filter(|earlier| earlier.member == step.action.member);
+        let is_target =
+            own.any(|it| matches!(it.op(), Op::MoveData { to, .. } if to.host == from.host));
+        before_move(now, now.live.member(step.member_id?)?)
+            .filter(|old| is_target && old.client_urls.first_host() != from.host)
+    });
+    let message = format!("{} has not arrived on the host of its last move", moves.next()?);
+    Some(
+        Finding::refusal("E0212", message)
+            .help("finish that move first, with its own file and flags"),
+    )
 }
 
 /// The members whose hosts a plan may work on, each at the address where its data is. This includes those that an

@@ -88,7 +88,8 @@ fn choose(
     }
     // Without a quorum it would only wait for the lock, and a new plan says how the quorum comes back.
     let needs_quorum = interrupted.rest().first().is_some_and(|step| step.op().changes_members());
-    if !is_moving && needs_quorum && now.live.leader.is_none() {
+    let waits = if is_moving { !interrupted.plan.limits.allow_outage } else { needs_quorum };
+    if waits && now.live.leader.is_none() {
         return instead(fresh);
     }
     let is_too_late = |step: &Step| interrupted.comes_too_late(step);
@@ -257,8 +258,10 @@ impl Interrupted {
     ) -> Option<Self> {
         let again = plan.intent(Restarted::default());
         // `--replace` means the new member if there was no old one, or the new one has failed.
-        let is_broken =
-            |new: &&LiveMember| plan.base.member(new.id).is_none() && has_failed(new, &now.live);
+        let is_broken = |new: &&LiveMember| {
+            plan.base.member(new.id).is_none_or(|then| then.name.is_none())
+                && has_failed(new, &now.live)
+        };
         let replaces_all = replace.iter().all(|name| {
             let entry = plan.topology.member(name);
             entry.is_some_and(|entry| {
@@ -332,15 +335,16 @@ impl Interrupted {
         })
     }
 
-    /// Whether a member has died or come back meanwhile, so that another order may be needed.
+    /// Whether a member has died, been cut off or come back meanwhile, so that another order may be needed.
     fn has_other_health(&self) -> bool {
         let current = self.rest().first().map(|step| &step.action.member);
         let planned = self.plan.stages.get(self.done).into_iter().flat_map(|stage| &stage.members);
+        let state = |health: Health| (health.may_run(), health == Health::Isolated);
         planned.filter(|(name, _)| Some(*name) != current).any(|(name, planned)| {
             self.cluster
                 .members
                 .get(name)
-                .is_some_and(|member| member.health.may_run() != planned.health.may_run())
+                .is_some_and(|member| state(member.health) != state(planned.health))
         })
     }
 

@@ -1,7 +1,7 @@
 //! At which step a run continues. A run keeps no position of its own, so resuming is the same as starting again.
 
 use crate::cluster::member::Health;
-use crate::cluster::model::ClusterModel;
+use crate::cluster::model::{ClusterModel, Member};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::plan::document::Document;
@@ -15,10 +15,25 @@ impl Plan {
     pub fn position(&self, live: &ClusterModel) -> Option<usize> {
         // Leadership can change at any time. The run moves it whenever a step requires that.
         let is_done = |step: &&Step| {
-            matches!(step.op(), Op::MoveLeader { .. }) || live.satisfies(&step.action)
+            matches!(step.op(), Op::MoveLeader { .. })
+                || live.satisfies(&step.action)
+                || self.is_restart_before_outage(step, live)
         };
         let stage = self.stages.iter().position(|stage| stage.same_members(live))?;
         Some(stage + self.steps.iter().skip(stage).take_while(is_done).count())
+    }
+
+    /// A restart stays done if its member has lost the leader only because a later step has stopped another voter.
+    fn is_restart_before_outage(&self, step: &Step, live: &ClusterModel) -> bool {
+        let waits = |member: &Member| member.health == Health::Leaderless && !member.settled;
+        let has_stopped = |later: &Step| {
+            matches!(later.op(), Op::Stop { .. })
+                && live.members.contains_key(&later.action.member)
+                && live.satisfies(&later.action)
+        };
+        step.op().restarts()
+            && live.members.get(&step.action.member).is_some_and(waits)
+            && self.steps.iter().skip(step.id).any(has_stopped)
     }
 }
 

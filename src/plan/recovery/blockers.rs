@@ -20,7 +20,6 @@ pub(super) const ALWAYS: &[Blocker] = &[
     a_member_is_not_in_the_file,
     a_member_is_only_in_the_file,
     a_former_member_runs,
-    data_is_of_another_cluster,
 ];
 
 /// Checked before restoring a new cluster.
@@ -172,7 +171,8 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
+/// Until this is mended, the member list may be that of the wrong cluster, and so would the help of any other blocker.
+pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     let place = |entry: &RosterEntry<'_>| {
         Some((entry.disk?.cluster, format!("the data of `{}`", entry.name)))
     };
@@ -204,7 +204,10 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
                 .help("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`");
         } else if entry.is_seen() {
             let finding = Finding::refusal("E0482", format!("`{name}` has no data"))
-                .help("check that its disk is mounted where the file says");
+                .help("check that its disk is mounted where the file says")
+                .help(
+                    "if a move has left its data on another host: correct its address in the file",
+                );
             let other = |disk: &Disk| format!("the data there belongs to member {}", disk.member);
             finding.details(entry.disk.map(other))
         } else {

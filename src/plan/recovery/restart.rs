@@ -18,7 +18,7 @@ use crate::plan::draft::{Draft, Proposal};
 use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::purpose::Purpose;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
-use crate::plan::recovery::warnings::who_is_left_out;
+use crate::plan::recovery::warnings::{what_may_be_lost, who_is_left_out};
 use crate::plan::recovery::{changes, step, stop};
 
 /// Plans to start these members on their existing data. They were chosen among those that `may_take_part`.
@@ -53,7 +53,10 @@ pub(super) fn propose(
         let with_it = quorum(roster, |other| may_take_part(other) || other.name == entry.name);
         with_it.is_some_and(|members| members.iter().any(|member| member.name == entry.name))
     };
-    let warnings = who_is_left_out(roster, members, lacks_only_its_name);
+    let mut warnings = who_is_left_out(roster, members, lacks_only_its_name);
+    if members.iter().any(|member| roster.has_forgotten(member)) {
+        warnings.extend(what_may_be_lost(roster));
+    }
     Ok(Proposal { purpose: Purpose::Recovery, steps: one_by_one(steps), warnings })
 }
 
@@ -96,5 +99,8 @@ pub(super) fn quorum<'r>(
     // Do not discard entries that exist only on a member that cannot be started.
     let has_all =
         |entry: &&RosterEntry<'_>| entry.disk.is_some_and(|disk| disk.log.end() == farthest);
-    (is_led && members.iter().any(has_all)).then_some(members)
+    // The vote of an empty member would discard the writes that only a host that was not read still has.
+    let is_rash = members.iter().any(|member| roster.has_forgotten(member))
+        && roster.may_hide_writes().iter().any(|voter| !voter.is_seen() && !voter.is_lost);
+    (is_led && !is_rash && members.iter().any(has_all)).then_some(members)
 }

@@ -6,6 +6,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Disk, DiskState, HostStates, ListedMember, Survey};
 use crate::evidence::remains::Remains;
 use crate::plan::diff::own_name;
@@ -60,6 +61,25 @@ impl<'a> Roster<'a> {
         self.accepts_foreign_backup
             && self.topology.cluster.id.is_none()
             && self.members.iter().all(|entry| entry.listed.is_none() && entry.disk.is_none())
+    }
+
+    /// Whether a member has begun again on an empty disk: its log has only the entries that a bootstrap writes. It votes
+    /// for any candidate, whatever it had acknowledged before.
+    pub(super) fn has_forgotten(&self, entry: &RosterEntry<'_>) -> bool {
+        let is_blank = |disk: &Disk| disk.log.end().term == 1 && disk.log.beginning.is_none();
+        entry.data().is_some_and(|disk| is_blank(disk) && disk.flaw.is_none())
+            && self.survey.disks().any(|other| other.log.proves().term > 1)
+    }
+
+    /// The voters whose logs are not known in full. Empty if the others are a quorum, which has every acknowledged write.
+    pub(super) fn may_hide_writes(&self) -> Vec<&RosterEntry<'a>> {
+        let is_read = |entry: &&RosterEntry<'_>| {
+            entry.data().is_some_and(|disk| disk.flaw.is_none()) && !self.has_forgotten(entry)
+        };
+        let (read, unread): (Vec<_>, Vec<_>) =
+            self.members.iter().filter(|entry| entry.votes()).partition(is_read);
+        let standing = Standing { voters: read.len() + unread.len(), healthy: read.len() };
+        if standing.has_quorum() { Vec::new() } else { unread }
     }
 
     pub(super) fn new(
@@ -136,8 +156,10 @@ pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) ->
         disk.state != DiskState::PutAside && disk.current_list().iter().any(is_entry)
     };
     let in_place = survey.disks().find(is_of_the_file).map(|disk| disk.cluster);
-    let current = topology.cluster.id.or(in_place)?.known()?;
-    if survey.disks().all(|disk| disk.cluster != current) && survey.backup.is_none() {
+    let answering = survey.live.as_ref().map(|live| live.cluster_id);
+    let current = topology.cluster.id.or(in_place).or(answering)?.known()?;
+    let is_seen = answering == Some(current) || survey.disks().any(|disk| disk.cluster == current);
+    if !is_seen && survey.backup.is_none() {
         return None;
     }
     let is_other =

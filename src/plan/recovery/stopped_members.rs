@@ -88,7 +88,11 @@ fn too_few(roster: &Roster<'_>) -> Finding {
     if restart::quorum(roster, |_| true).is_some() {
         return refusal.help("start every member that is stopped: `--restart all`");
     }
-    refusal.details(roster.members.iter().filter(|entry| entry.votes()).filter_map(why_unfit))
+    let voters = || roster.members.iter().filter(|entry| entry.votes());
+    let empty = voters().filter(|entry| roster.has_forgotten(entry)).map(|entry| {
+        format!("{} has begun again on an empty disk, and would vote for stale data", entry.name)
+    });
+    refusal.details(voters().filter_map(why_unfit)).details(empty)
 }
 
 fn why_unfit(entry: &RosterEntry<'_>) -> Option<String> {

@@ -2,7 +2,6 @@
 
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
-use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
 use crate::evidence::remains::Remains;
 use crate::evidence::v2::{self, V2KeysReport};
@@ -24,10 +23,10 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(backup) = &roster.survey.backup {
         return what_a_backup_lacks(roster, backup);
     }
-    let is_read = |entry: &&RosterEntry<'_>| entry.data().is_some_and(|disk| disk.flaw.is_none());
-    let (read, unread): (Vec<_>, Vec<_>) =
-        roster.members.iter().filter(|entry| entry.votes()).partition(is_read);
-    let standing = Standing { voters: read.len() + unread.len(), healthy: read.len() };
+    let unread = roster.may_hide_writes();
+    if unread.is_empty() {
+        return Vec::new();
+    }
     let damaged = roster.members.iter().filter_map(where_damaged_data_ends);
     let mut names: Vec<&str> = unread.iter().map(|entry| &*entry.name).collect();
     names.sort_unstable();
@@ -36,7 +35,7 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if roster.survey.disks().all(|disk| matches!(disk.flaw, Some(Flaw::LostLog | Flaw::LostData))) {
         finding = finding.detail("a backup may have later writes than any of these disks");
     }
-    if standing.has_quorum() { Vec::new() } else { vec![finding] }
+    vec![finding]
 }
 
 fn where_damaged_data_ends(entry: &RosterEntry<'_>) -> Option<String> {

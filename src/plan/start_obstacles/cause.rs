@@ -34,6 +34,8 @@ pub(crate) enum Cause {
     OwnCluster,
     /// Its host has a copy of another member's data.
     CopiedData,
+    /// It has begun again on an empty disk, and votes as if it had never acknowledged a write.
+    EmptyData,
     /// It was added, and has not joined.
     NotJoined,
     /// It tries to join, and was not added.

@@ -1,5 +1,7 @@
 //! The work without etcdplan that a help asks for.
 
+use std::collections::BTreeSet;
+
 use etcdplan::member::ClusterId;
 use etcdplan::url::Urls;
 
@@ -40,7 +42,7 @@ const WORK: &[Work] = &[
         let id = named.or(it.world().newest().map(|replica| replica.cluster));
         id.map(Chore::NameCluster).into_iter().collect()
     }),
-    (&["power the host", "inspect its disk"], |it| {
+    (&["power the host", "inspect its disk", "make its host reachable"], |it| {
         let is_off =
             |host: &u8| it.world().hosts.get(host).is_some_and(|it| it.power == Power::Off);
         it.hosts().into_iter().filter(is_off).map(Chore::PowerOn).collect()
@@ -152,10 +154,21 @@ impl Reader<'_> {
     fn of_strangers(self, chore: fn(u8) -> Chore) -> Vec<Chore> {
         let is_stranger = |number: &u8| {
             self.world().hosts.get(number).is_some_and(|host| {
-                host.power == Power::On && host.data.is_some() && !self.is_member(host)
+                let newest = self.world().newest().map(|replica| replica.cluster);
+                let is_old = host.aside.iter().any(|data| Some(data.replica.cluster) != newest);
+                let has_data = host.data.is_some() || (is_old && self.finding.code == "E0487");
+                host.power == Power::On && has_data && !self.is_member(host)
             })
         };
-        self.hosts().into_iter().filter(is_stranger).map(chore).collect()
+        let is_named = |entry: &&Entry| {
+            self.finding
+                .details
+                .iter()
+                .any(|it| it.as_str().contains(&format!("`{}`", entry.name())))
+        };
+        let named = self.life.file.members.iter().filter(is_named).map(|entry| entry.host);
+        let hosts: BTreeSet<_> = self.hosts().into_iter().chain(named).collect();
+        hosts.into_iter().filter(is_stranger).map(chore).collect()
     }
 
     fn is_member(self, host: &Host) -> bool {
@@ -182,7 +195,10 @@ impl Life {
             }
             Chore::MoveDataAway(host) => {
                 self.do_chore(Chore::StopForGood(host));
-                self.world.host(host).data = None;
+                let host = self.world.host(host);
+                if host.data.take().is_none() {
+                    host.aside = None;
+                }
             }
             Chore::PowerOn(host) => self.world.suffer(Fault { kind: FaultKind::On, host }),
             Chore::Enable(host) => self.world.host(host).starts_at_boot = true,

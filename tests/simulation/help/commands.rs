@@ -70,7 +70,7 @@ pub(super) fn map_flags(command: &Command, change: impl FnOnce(Flags) -> Flags) 
     }
 }
 
-fn is_change(flags: &Flags) -> bool {
+pub(super) fn is_change(flags: &Flags) -> bool {
     flags.defragment.is_empty()
         && flags.reboot.is_empty()
         && !flags.has(Switch::FreeSpace)

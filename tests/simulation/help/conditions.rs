@@ -2,9 +2,10 @@
 
 use etcdplan::survey::ListedMember;
 
+use crate::help::commands::is_change;
 use crate::help::reading::Reader;
 use crate::story::Command;
-use crate::world::{NETWORK, Power, Settings, Wal};
+use crate::world::{NETWORK, Power, Settings, Wal, host_number};
 
 /// How a help begins that has a condition, a purpose, or a time.
 const BEGINNINGS: [&str; 9] =
@@ -60,7 +61,6 @@ const ALWAYS: &[&str] = &[
     "to discard the member's data",
     "to call the downgrade off",
     "to change this cluster",
-    "to bring that cluster back",
     "to install `cluster.version` there",
     "to replace this cluster's data with the backup",
     "to restore its backup as a separate cluster",
@@ -83,6 +83,7 @@ const CONDITIONS: &[Condition] = &[
     (&["or its host is gone"], |it| {
         Reader { help: "", ..it }.hosts().iter().any(|host| it.is_gone(*host))
     }),
+    (&["if that address is right"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
     (&["only if you have lost"], |it| {
         it.world().hosts.values().all(|host| host.power != Power::Off)
     }),
@@ -93,7 +94,13 @@ const CONDITIONS: &[Condition] = &[
     (&["if nothing has changed", "if no member answers"], |it| it.world().leader().is_none()),
     (&[", if need be"], |it| it.members().iter().any(|member| !it.serves(member))),
     (&["if the cluster is out of space"], |it| it.world().newest().is_some_and(|it| it.has_alarm)),
+    (&["to bring that cluster back"], |it| !it.world().has_lost_everything()),
+    (&["if the cluster is gone"], |it| it.world().has_lost_everything()),
     (&["if a move was interrupted"], |it| it.was_move_interrupted()),
+    (&["if a host is lost since a move"], |it| it.has_lost_a_host()),
+    (&["its data on another host"], |it| {
+        it.members().iter().all(|member| it.has_data(member)) && !it.has_data_where_the_file_says()
+    }),
     (&["stays on its machine"], |it| it.has_data_where_the_file_says()),
     (&["if the members are on other hosts", "if the disk of any member"], |it| {
         it.world().newest().is_some_and(|replica| {
@@ -185,9 +192,23 @@ impl Reader<'_> {
         })
     }
 
+    /// A member's client URLs show its old host until it starts on the new one.
+    fn has_lost_a_host(self) -> bool {
+        let mut entries = self.life.unfinished.iter().flat_map(|(file, _)| &file.members);
+        let listed = || self.world().newest().into_iter().flat_map(|replica| &replica.members);
+        let mut published = listed().flat_map(|member| &member.client_urls);
+        entries.any(|entry| self.is_gone(entry.host))
+            || listed().any(|member| self.is_gone(self.world().host_of(member)))
+            || published.any(|url| self.is_gone(host_number(url.host())))
+    }
+
     /// Whether the unfinished command moves a member that is down.
     fn was_move_interrupted(self) -> bool {
-        self.earlier_command().is_some_and(|(file, _)| {
+        let can_move = |(_, command): &(_, Command)| {
+            !matches!(command, Command::Apply(flags) if !is_change(flags))
+                && !self.has_lost_a_host()
+        };
+        self.earlier_command().filter(can_move).is_some_and(|(file, _)| {
             let moves = |member: &&ListedMember| {
                 let mut moved = file.members.iter().filter(|entry| entry.copies);
                 moved.any(|entry| member.name.as_deref() == Some(&entry.name()))

@@ -9,10 +9,10 @@ use etcdplan::text::Text;
 use crate::help::chores::Chore;
 use crate::help::reading::{Reader, clauses};
 use crate::help::{Advice, MOST_COMMANDS};
-use crate::laws::{Exemption, Law};
+use crate::laws::Law;
 use crate::operator::Life;
 use crate::story::{Command, FaultKind};
-use crate::world::{Data, Power};
+use crate::world::Data;
 
 /// What the operator does after a step of a remedy.
 #[derive(PartialEq)]
@@ -23,9 +23,15 @@ enum Next {
 
 impl Life {
     pub fn follow_doctor(&mut self) {
-        let has_data = |data: &Data| data.replica.writes > 0;
-        if !self.world.hosts.values().filter_map(|host| host.data.as_ref()).any(has_data) {
-            return;
+        // Once the repairs have destroyed the data of every member, only a person can say which copy counts.
+        let has_data = |data: &Data| {
+            data.replica.writes > 0
+                && !data.is_copy
+                && Some(data.replica.cluster) == self.world.first_cluster()
+        };
+        let hosts = self.file.members.iter().filter_map(|entry| self.world.hosts.get(&entry.host));
+        if !hosts.filter_map(|host| host.data.as_ref()).any(has_data) {
+            return self.world.erase();
         }
         // `adopt` has written the id into the file.
         self.cluster_id = self.cluster_id.or(self.world.first_cluster());
@@ -103,17 +109,7 @@ impl Life {
             });
             return Ok(if shows_more { Next::AsksAgain } else { Next::GoesOn });
         }
-        let replaces_host = step.file != self.file;
         self.follow(step, None);
-        let is_off =
-            |host: &u8| self.world.hosts.get(host).is_some_and(|it| it.power == Power::Off);
-        if let Some(host) = self.file.members.iter().map(|entry| entry.host).find(is_off)
-            && self.last_code() == "E0510"
-            && self.judge.exempts(Exemption::TheHostOfAnEntryIsOff, replaces_host)
-        {
-            self.do_chore(Chore::PowerOn(host));
-            self.follow(&Advice::new(&step.file, step.command.clone()), None);
-        }
         if self.last.iter().any(|(_, output)| {
             output.exit != Some(Exit::Done) && !(output.has_acted && output.is_complete)
         }) {

@@ -35,6 +35,12 @@ const EDITS: &[Edit] = &[
         ],
         |it, file| Some(File { members: it.entries_as_they_are()?, ..file }),
     ),
+    (&["a file that changes nothing else"], |it, file| {
+        let running = it.world().hosts.values().filter_map(|host| host.process.as_ref());
+        let minor =
+            running.filter(|process| process.has_served).map(|process| process.minor).max()?;
+        Some(File { members: it.entries_as_they_are()?, minor, ..file })
+    }),
     (&["` into the file until", "correct its address"], |it, mut file| {
         for entry in it.members().into_iter().filter_map(|member| it.entry_of(member)) {
             file.members.retain(|other| other.number != entry.number && other.host != entry.host);
@@ -88,6 +94,9 @@ const EDITS: &[Edit] = &[
 impl Reader<'_> {
     /// `None`: the help asks for no edit.
     pub(super) fn edited_file(self) -> Result<Option<File>, NothingToDo> {
+        if self.says(&["delete these ids"]) {
+            return Ok(None);
+        }
         let mut edited = None;
         for (_, edit) in EDITS.iter().filter(|(phrases, _)| self.says(phrases)) {
             let file = edit(self, edited.unwrap_or_else(|| self.life.file.clone()));

@@ -55,15 +55,25 @@ impl<'a> Reader<'a> {
             return Err(self.unreadable());
         }
         let file = file.unwrap_or_else(|| self.life.file.clone());
-        let command = command.unwrap_or_else(|| self.command.clone());
+        let mut command = command.unwrap_or_else(|| self.command.clone());
+        // Who takes a member out of the file does not ask for its restart.
+        if let Command::Apply(flags) = &mut command {
+            let is_out = |name: &String| {
+                let has = |file: &File| file.members.iter().any(|entry| entry.name() == *name);
+                has(&self.life.file) && !has(&file)
+            };
+            flags.restart.retain(|name| !is_out(name));
+        }
         Ok(Some(Advice { chores, file, command, sets_quota: self.says(&[QUOTA]) }))
     }
 
-    /// The command that has not finished, with its file, unless that is what the operator has just tried.
+    /// The command that has not finished, with its file, unless the operator has just tried it or has lost its hosts.
     pub(super) fn earlier_command(self) -> Option<(File, Command)> {
         let (file, command) = self.life.unfinished.clone()?;
         let command = super::without_until(command);
-        (file != self.life.file || command != *self.command).then_some((file, command))
+        let lacks_a_host = file.members.iter().any(|entry| self.is_gone(entry.host));
+        ((file != self.life.file || command != *self.command) && !lacks_a_host)
+            .then_some((file, command))
     }
 
     pub(super) fn says(self, phrases: &[&str]) -> bool {
@@ -117,7 +127,14 @@ impl<'a> Reader<'a> {
             &|| self.named(|word| Some(entries.iter().find(|entry| entry.name() == word)?.host)),
             &|| self.named(address),
         ];
-        ways.iter().map(|way| way()).find(|hosts| !hosts.is_empty()).unwrap_or_default()
+        // Of alike members, the details have the address of only the first.
+        let is_for_all = !self.help.contains(NETWORK)
+            && self.finding.details.iter().any(|it| it.as_str().starts_with("it is the same for"));
+        ways.iter()
+            .skip(is_for_all.into())
+            .map(|way| way())
+            .find(|hosts| !hosts.is_empty())
+            .unwrap_or_default()
     }
 
     fn named<T: PartialEq>(self, find: impl Fn(&str) -> Option<T>) -> Vec<T> {

@@ -28,15 +28,9 @@ pub enum Exemption {
     RemovalGoesFirst,
     /// Neither at the review nor now has the cluster a record of the member's old value.
     OldValueIsUnrecorded,
-    /// Before `doctor` was asked, a member that had lost its log has elected a leader without some writes. `doctor` says
-    /// so and has the data renamed, but offers no way to keep it instead.
-    LostByAnEarlierElection,
-    /// A member has begun again on an empty disk, and the host with the last writes is off. The advice starts a stale
-    /// member, which the empty one elects, and nothing says that those writes are lost.
-    AnEmptyMemberVotes,
-    /// The file has an entry that is no member, and whose host is off. `doctor` only warns of that host, and the
-    /// command that it advises for another host that is gone is refused until the operator has powered it on.
-    TheHostOfAnEntryIsOff,
+    /// Writes are only in a copy, or an election has discarded them before `doctor` was asked. It says so, and its second
+    /// way keeps them, but the operator takes the first.
+    OnlyARestoreKeepsThem,
 }
 
 impl Judge {

@@ -5,17 +5,15 @@ use std::rc::Rc;
 use crate::laws::{Exemption, Judge, Law};
 use crate::operator::Output;
 use crate::story::File;
-use crate::world::{Data, Host, Power, Replica, Settings, Wal, World, host_number};
+use crate::world::{Host, Replica, Settings, World, host_number};
 
 /// What the hosts had when `doctor` was first asked.
 #[derive(Clone, Debug)]
 pub(super) struct Rescue {
     /// The data on each disk. All its writes were acknowledged.
     at_stake: Vec<Rc<Replica>>,
-    /// Whether the leader lacked writes of one of its own members.
-    had_lost_writes: bool,
-    /// Whether a member that has forgotten its log could vote for want of a leader, while a host was off.
-    had_empty_voter: bool,
+    /// Whether the advice has offered to restore the cluster from data that cannot run.
+    has_offered_a_restore: bool,
     has_tls: bool,
     is_loss_announced: bool,
 }
@@ -28,26 +26,9 @@ impl Judge {
         let named = listed.chain(file.members.iter().map(|entry| entry.host));
         let on_disks = named.filter_map(|number| world.hosts.get(&number)?.data.as_ref());
         let mut settings = world.hosts.values().filter_map(|host| host.stored.as_ref());
-        let had_lost_writes = world.leading().is_some_and(|led| {
-            let homes = led.members.iter().filter_map(|member| world.home(led.cluster, member.id));
-            homes.filter_map(|(_, host)| host.data.as_ref()).any(|data| {
-                data.replica.beginning() == led.beginning()
-                    && data.replica.removed.is_subset(&led.removed)
-                    && !led.has_all_writes_of(&data.replica)
-            })
-        });
-        let is_empty = |data: &Data| {
-            data.wal == Wal::Whole
-                && data.replica.writes == 0
-                && Some(data.replica.cluster) == world.first_cluster()
-        };
-        let had_empty_voter = world.leader().is_none()
-            && world.hosts.values().any(|host| host.power == Power::Off)
-            && world.hosts.values().filter_map(|host| host.data.as_ref()).any(is_empty);
         self.rescue.get_or_insert(Rescue {
             at_stake: on_disks.map(|data| Rc::clone(&data.replica)).collect(),
-            had_lost_writes,
-            had_empty_voter,
+            has_offered_a_restore: false,
             has_tls: settings.all(Settings::has_tls),
             is_loss_announced: false,
         });
@@ -59,6 +40,7 @@ impl Judge {
         rescue.is_loss_announced |= ["acknowledged writes", "may be lost", "will be lost"]
             .iter()
             .any(|it| output.mentions(it));
+        rescue.has_offered_a_restore |= output.mentions("or, to keep its acknowledged writes");
         let lacks_tls = |host: &Host| host.process.iter().any(|it| !it.settings.has_tls());
         let is_lowered = rescue.has_tls && world.hosts.values().any(lacks_tls);
         self.require(!is_lowered, Law::NoDisaster, "the advice turns TLS off");
@@ -69,7 +51,7 @@ impl Judge {
         let Some((rescue, kept)) = self.rescue.take().zip(world.leading()) else { return };
         let has_all =
             |one: &Rc<Replica>| rescue.at_stake.iter().all(|it| one.has_all_writes_of(it));
-        if has_all(kept) || self.exempts(Exemption::AnEmptyMemberVotes, rescue.had_empty_voter) {
+        if has_all(kept) {
             return;
         }
         self.require(
@@ -78,7 +60,7 @@ impl Judge {
             "the advice loses acknowledged writes, and does not say so",
         );
         let holds = !rescue.at_stake.iter().any(has_all)
-            || self.exempts(Exemption::LostByAnEarlierElection, rescue.had_lost_writes);
+            || self.exempts(Exemption::OnlyARestoreKeepsThem, rescue.has_offered_a_restore);
         self.require(
             holds,
             Law::NoDisaster,

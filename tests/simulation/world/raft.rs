@@ -234,6 +234,7 @@ impl World {
     /// logs that begin differently never agree.
     fn peers(&self, of: u8) -> impl Iterator<Item = (u8, Role)> {
         let own = self.hosts[&of].data.as_ref().map(|data| &data.replica);
+        let own_id = self.hosts[&of].data.as_ref().map(|data| data.member);
         self.hosts.iter().filter_map(move |(number, host)| {
             let (own, data) = (own?, host.data.as_ref()?);
             let is_apart = || {
@@ -246,6 +247,7 @@ impl World {
             let takes_part = host.process.as_ref()?.ready_at <= self.now
                 && data.replica.cluster == own.cluster
                 && !data.is_copy
+                && (*number == of || Some(data.member) != own_id)
                 && !is_apart();
             Some((*number, own.member(data.member).filter(|_| takes_part)?.role))
         })

@@ -2,7 +2,6 @@
 
 use super::Faults;
 use crate::base::text::Text;
-use crate::diagnosis::outage::prospect::renames_by_hand;
 use crate::diagnosis::outage::{Fault, Place};
 use crate::evidence::hosts::{Starter, Supervisor};
 use crate::plan::start_obstacles::Cause;
@@ -39,14 +38,21 @@ fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
         None if last.state.has_ended() => format!("keep etcd stopped on `{host}`"),
         None => format!("stop etcd on `{host}`"),
     };
-    let suffix = if fault.cause == Cause::CopiedData { "copied" } else { "of-another-cluster" };
+    let suffix = match fault.cause {
+        Cause::CopiedData => "copied",
+        Cause::EmptyData => "empty",
+        Cause::Removed | Cause::OldData => "removed",
+        _ => "of-another-cluster",
+    };
     let folders =
         [format!("{}/member", facts.data.path)].into_iter().chain(facts.data.wal_dir.clone());
     let renames = folders.map(|folder| {
         let folder = folder.trim_end_matches('/');
-        shell_words::join(["sudo", "mv", "-T", folder, &format!("{folder}-{suffix}")])
+        // An earlier repair may have left a folder of that name.
+        let paths = shell_words::join([folder, &format!("{folder}-{suffix}")]);
+        format!("sudo mv -T --backup=numbered {paths}")
     });
     let rename =
         format!("rename the data on that host: `{}`", renames.collect::<Vec<_>>().join(" && "));
-    [stop].into_iter().chain(renames_by_hand(fault).then_some(rename)).map(Text::from).collect()
+    [stop].into_iter().chain(fault.needs_rename.then_some(rename)).map(Text::from).collect()
 }

@@ -6,6 +6,7 @@ use super::by_hand::by_hand;
 use super::{Faults, Remedies, WayBack, can_come_back, changes};
 use crate::base::finding::Finding;
 use crate::base::help::{ALTERNATIVE, THEN};
+use crate::base::text::Text;
 use crate::base::url::Scheme;
 use crate::diagnosis::listed;
 use crate::diagnosis::outage::prospect::Prospect;
@@ -46,6 +47,7 @@ impl Remedies<'_> {
                 then(finding, &later, &format!("correct the member list{once}: {APPLY}"));
             }
             _ if place.seen.is_none() && place.is_unstarted() => {
+                finding.help.push("if that address is right, make its host reachable".into());
                 self.add_removal(finding, group, "if that address is wrong, or its host is gone, ");
             }
             _ if self.would_join_without_tls(place) => {
@@ -53,6 +55,7 @@ impl Remedies<'_> {
             }
             _ if place.seen.is_none() => {
                 let command = if self.is_last_change(group) { APPLY } else { BELOW };
+                finding.help.extend(self.hosts_of_joins().filter(|_| command == APPLY));
                 let help = format!(
                     "power the host on; if it is gone for good, put a new host into its entry in `members`, and apply the file{once} with {command}"
                 );
@@ -91,6 +94,18 @@ impl Remedies<'_> {
         }
         let command = if all.is_empty() { APPLY.to_owned() } else { apply("--replace", &all) };
         then(finding, later, &format!("{step}: {command}"));
+    }
+
+    /// Any `apply` lets the entries join that are no members, and needs their hosts for that.
+    fn hosts_of_joins(&self) -> impl Iterator<Item = Text> {
+        let places = self
+            .outage
+            .places
+            .iter()
+            .filter(|it| self.outage.file.exists && it.site.entry.is_some());
+        places.filter(|place| place.member.is_none() && place.seen.is_none()).map(|place| {
+            format!("power the host of {} on, because the file lets it join", place.name).into()
+        })
     }
 
     fn is_last_change(&self, group: &Faults<'_>) -> bool {
@@ -187,6 +202,27 @@ impl Remedies<'_> {
         if self.way_back == WayBack::HasQuorum && group.iter().all(is_new) {
             self.add_removal(finding, group, &format!("{ALTERNATIVE}to call the join off: "));
         }
+    }
+
+    /// This data cannot run as the cluster, so only a restore keeps the writes that it alone has.
+    pub(super) fn add_way_to_lost_writes(&self, finding: &mut Finding, group: &Faults<'_>) {
+        let with_writes = group.iter().filter(|(place, fault)| match fault.cause {
+            Cause::CopiedData => self.outage.may_be_last_copy(place),
+            // Peers that have begun again on empty disks list the member as one that has never started.
+            Cause::OtherCluster | Cause::OwnCluster => {
+                self.outage.has_lost_writes_of(place)
+                    && self.outage.anchor.is_some_and(|it| !it.is_apart_from(place.site, &[]))
+            }
+            _ => false,
+        });
+        let newest =
+            with_writes.map(|(place, _)| place.site).max_by_key(|site| site.history()?.revision);
+        let Some((site, data)) = newest.and_then(|site| Some((site, site.data()?))) else { return };
+        let salvage = shell_words::join(["etcdplan", "salvage", &data.path, "-o", "kept.db"]);
+        finding.help.extend([
+            format!("{ALTERNATIVE}to keep its acknowledged writes, and lose those that only others have: run `{salvage}` on `{}`", site.host),
+            format!("{THEN}copy that file here, and plan a restore: `etcdplan recover -f FILE --backup kept.db --allow-outage`"),
+        ].map(Text::from));
     }
 
     /// `lead` begins the first of its helps. A host that was meant instead joins in the same plan.

@@ -2,7 +2,7 @@
 
 use crate::story::release;
 use crate::world::client::{Answer, EPOCH, no_answer};
-use crate::world::{Power, Replica, World, host_number};
+use crate::world::{Host, Power, Replica, World, host_number};
 use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::LAST_APPLY_KEY;
@@ -20,7 +20,8 @@ impl World {
 
     /// Once one member has listed the others, all that run are asked.
     pub(super) fn observe(&self, wanted: Option<ClusterId>) -> Result<Observation, Finding> {
-        let all: Vec<_> = self.hosts.values().filter_map(Answer::of).collect();
+        let known = self.hosts.iter().filter(|(number, host)| !self.is_unheard_of(**number, host));
+        let all: Vec<_> = known.filter_map(|(_, host)| Answer::of(host)).collect();
         let ids: BTreeSet<_> = all.iter().map(|answer| answer.data.replica.cluster).collect();
         let id = wanted.filter(|id| ids.contains(id));
         if id.is_none() && ids.len() > 1 {
@@ -65,6 +66,15 @@ impl World {
         };
         add_conditions(&mut seen, replica, &ours);
         Ok(seen)
+    }
+
+    /// Nobody asks a cluster that was begun by mistake on a host that no member list has ever had.
+    fn is_unheard_of(&self, number: u8, host: &Host) -> bool {
+        let on_disks = self.hosts.values().filter_map(|other| other.data.as_ref());
+        let meant = on_disks.filter(|data| self.is_meant(data)).map(|data| &data.replica);
+        let mut listed = meant.chain(&self.founding).flat_map(|replica| &replica.members);
+        host.data.as_ref().is_some_and(|data| !self.is_meant(data))
+            && listed.all(|member| host_number(member.peer_urls.first_host()) != number)
     }
 
     fn member(
