@@ -3,7 +3,7 @@
 request_noun="pull request"
 request_sign="#"
 forge_client=gh
-reactions_change_time=
+reactions_change_time=false
 
 forge_begin() {
   # The runner obeys commands such as ::add-mask:: anywhere in the log, and the log quotes the users' names.
@@ -12,10 +12,14 @@ forge_begin() {
   need jq
   run_id=$GITHUB_RUN_ID
   run_url=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$run_id
-  { read -r request && read -r request_commit && read -r request_target && read -r previous_commit; } < <(
-    jq --raw-output '(.pull_request | .number, .head.sha, .base.ref), .before | . // ""' "$GITHUB_EVENT_PATH")
+  {
+    read -r request && read -r request_commit && read -r request_target && read -r previous_commit &&
+      read -r queue_branch && read -r queue_base
+  } < <(jq --raw-output '(.pull_request | .number, .head.sha, .base.ref), .before,
+    (.merge_group | (.head_ref | ltrimstr("refs/heads/")), .base_sha) | . // ""' "$GITHUB_EVENT_PATH")
   commit=$GITHUB_SHA
-  [ "${GITHUB_EVENT_NAME:-}" = merge_group ] && is_merge_queue=yes || is_merge_queue=
+  is_merge_queue=
+  if [[ $queue_branch =~ /pr-([0-9]+)-[0-9a-f]+$ ]]; then is_merge_queue=yes request=${BASH_REMATCH[1]}; fi
   branch=
   if [[ -z $request && $GITHUB_REF = refs/heads/* ]]; then branch=${GITHUB_REF#refs/heads/}; fi
 }
@@ -53,29 +57,27 @@ forge_git() {
 forge_account() {
   local login
   login=$(api user --jq .login 2>/dev/null) ||
-    login=$(api graphql --raw-field 'query={ viewer { login } }' --jq .data.viewer.login)
+    login=$(api graphql --raw-field 'query={ viewer { login } }' --jq .data.viewer.login) || return
   echo "$login"
 }
 
-# forge_open_request_commit NUMBER: prints the last commit of a request, or nothing if the request is not open.
-forge_open_request_commit() { api "repos/$GITHUB_REPOSITORY/pulls/$1" --jq 'select(.state == "open") | .head.sha'; }
+# calls.sh describes the next four.
+forge_open_commit() { api "repos/$GITHUB_REPOSITORY/pulls/$1" --jq 'select(.state == "open") | .head.sha | tojson'; }
 
-# Prints "MERGE_COMMIT NUMBER LAST_COMMIT TIME" for recent merges, and for this job's commit however old it is.
 # After a squash or a rebase too, `merge_commit_sha` is the commit that the branch was moved to.
 forge_merges() {
-  local recent own lines='.[] | select(.merged_at) | "\(.merge_commit_sha) \(.number) \(.head.sha) \(.merged_at)"'
-  recent=$(api --method GET "repos/$GITHUB_REPOSITORY/pulls?state=closed&sort=updated&direction=desc&per_page=100" \
-    --raw-field "base=$branch" --jq "$lines")
-  echo "$recent"
-  # If this fails, the commit counts as a direct push, which applies nothing.
-  if ! grep -q "^$commit " <<<"$recent" && own=$(api "repos/$GITHUB_REPOSITORY/commits/$commit/pulls" --jq "$lines"); then
-    echo "$own"
-  fi
+  api "repos/$GITHUB_REPOSITORY/commits/$1/pulls" \
+    --jq '.[] | select(.merged_at) | {number, commit: .head.sha, result: .merge_commit_sha, time: .merged_at}'
 }
 
-# forge_comments NUMBER: prints one JSON object for each comment.
 forge_comments() {
-  api --paginate "repos/$GITHUB_REPOSITORY/issues/$1/comments" --jq '.[] | {id, body, author: .user.login, updated: .updated_at}'
+  api --paginate "repos/$GITHUB_REPOSITORY/issues/$1/comments?per_page=100" \
+    --jq '.[] | {id, body, author: .user.login, created: (.created_at // .updated_at), updated: .updated_at}'
+}
+
+forge_approvals() {
+  api --paginate "repos/$GITHUB_REPOSITORY/pulls/$1/reviews?per_page=100" \
+    --jq '.[] | select(.state == "APPROVED") | .submitted_at | tojson'
 }
 
 # forge_write_comment NUMBER ID: reads the JSON of a comment. If ID is empty, the comment is new.
@@ -90,8 +92,10 @@ forge_write_comment() {
 comment_on_one_file() {
   etcdplan plan "--file=${paths[0]}" "${flags[@]}" --format markdown --write "json=$work/plans.json" \
     >"$work/summary.md" || job_exit=$?
-  [ "$signals" != 0 ] || GH_TOKEN=$ETCDPLAN_CI_TOKEN "$scripts/comment-on-file" <"$work/summary.md"
+  [ "$signals" != 0 ] || repeat post_for_one_file
 }
+
+post_for_one_file() { GH_TOKEN=$ETCDPLAN_CI_TOKEN "$scripts/comment-on-file" <"$work/summary.md"; }
 
 # In a job with a container, the checkout belongs to another user.
 git() { command git -c "safe.directory=$GITHUB_WORKSPACE" "$@"; }
@@ -100,5 +104,5 @@ git() { command git -c "safe.directory=$GITHUB_WORKSPACE" "$@"; }
 # `merge_commit_sha`, and gh may come to prefer that version.
 api() {
   GH_HOST=${GITHUB_SERVER_URL#*://} GH_TOKEN=$ETCDPLAN_CI_TOKEN GH_ENTERPRISE_TOKEN=$ETCDPLAN_CI_TOKEN \
-    gh api "$@" --header "X-GitHub-Api-Version: 2022-11-28"
+    timeout 60 gh api "$@" --header "X-GitHub-Api-Version: 2022-11-28"
 }

@@ -4,7 +4,7 @@ request_noun="merge request"
 request_sign="!"
 forge_client=curl
 # An emoji on a note changes its `updated_at`.
-reactions_change_time=yes
+reactions_change_time=true
 
 forge_begin() {
   run_id=$CI_PIPELINE_ID
@@ -17,6 +17,8 @@ forge_begin() {
   previous_commit=${CI_COMMIT_BEFORE_SHA:-}
   branch=${CI_COMMIT_BRANCH:-}
   [ "${CI_MERGE_REQUEST_EVENT_TYPE:-}" = merge_train ] && is_merge_queue=yes || is_merge_queue=
+  # A train's commit is a merge onto the cars before it.
+  queue_branch=$request_target queue_base=
 }
 
 # GitLab has neither summaries nor outputs.
@@ -31,25 +33,28 @@ forge_git() { git "$@"; }
 
 forge_account() { api user | jq --raw-output .username; }
 
-forge_open_request_commit() {
-  api "projects/$CI_PROJECT_ID/merge_requests/$1" | jq --raw-output 'select(.state == "opened") | .sha'
-}
+forge_open_commit() { api "projects/$CI_PROJECT_ID/merge_requests/$1" | jq 'select(.state == "opened") | .sha'; }
 
 # A fast-forward merge has no merge commit.
 forge_merges() {
-  {
-    api "projects/$CI_PROJECT_ID/merge_requests?state=merged&order_by=updated_at&per_page=100" \
-      --get --data-urlencode "target_branch=$branch"
-    api "projects/$CI_PROJECT_ID/repository/commits/$commit/merge_requests"
-  } | jq --raw-output '.[] | select(.state == "merged") |
-    "\(.merge_commit_sha // .squash_commit_sha // .sha) \(.iid) \(.sha) \(.merged_at)"'
+  api "projects/$CI_PROJECT_ID/repository/commits/$1/merge_requests" | jq '.[] | select(.state == "merged") |
+    {number: .iid, commit: .sha, result: (.merge_commit_sha // .squash_commit_sha // .sha), time: .merged_at}'
 }
 
 forge_comments() {
+  notes "$1" | jq '{id, body, author: .author.username, created: (.created_at // .updated_at), updated: .updated_at}'
+}
+
+# Only GitLab's own notes have the time of an approval in every release.
+forge_approvals() {
+  notes "$1" | jq --slurp 'map(select(.system and (.body | test("^(un)?approved this merge request$"))))
+    | group_by(.author.username)[] | last | select(.body | startswith("approved")).created_at'
+}
+
+notes() {
   local page notes
   for ((page = 1; ; page++)); do
-    notes=$(api "projects/$CI_PROJECT_ID/merge_requests/$1/notes?sort=asc&per_page=100&page=$page" |
-      jq '.[] | {id, body, author: .author.username, updated: .updated_at}')
+    notes=$(api "projects/$CI_PROJECT_ID/merge_requests/$1/notes?sort=asc&per_page=100&page=$page" | jq '.[]') || return
     [ -n "$notes" ] || break
     echo "$notes"
   done

@@ -1,13 +1,13 @@
-# The job: its inputs, its summary and exit code, its checkout, and how it is cancelled.
+# The job: its inputs, its summary and exit code, and how it is cancelled.
 
 job_exit=0
 signals=0
 child=
-output=
+input=
 
 begin_job() {
   work=$(mktemp -d "${RUNNER_TEMP:-${TMPDIR:-/tmp}}/etcdplan.XXXXXX")
-  touch "$work"/{summary.md,plans.json,applied.json}
+  touch "$work"/{summary.md,plans.json,applied.json,annotations}
   trap end_job EXIT
   trap cancel INT TERM HUP
   forge_begin
@@ -37,7 +37,7 @@ read_inputs() {
   # These are only split into words. No shell ever evaluates them.
   read -ra flags <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_FLAGS:-}")"
   read -ra apply_flags <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_APPLY_FLAGS:-}")"
-  read -ra expected_ids <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_EXPECT:-}")"
+  read -r expected_ids <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_EXPECT:-}")"
   # Hooks and drivers do not inherit the token.
   export -n ETCDPLAN_CI_TOKEN
 }
@@ -63,46 +63,32 @@ code() {
   printf '`%s`' "${text:0:240}"
 }
 
-# code_list NAME...: names as many as fit into a few lines, and counts the others.
-code_list() {
-  local list=
-  while [ $# != 0 ] && [ ${#list} -lt 200 ]; do
-    list+=${list:+, }$(code "$1")
-    shift
-  done
-  if [ $# = 0 ]; then echo "$list"; else echo "$list and $# more"; fi
+# Prints only the headline of the error. The rest of the log may hold secrets, which no forge hides in a summary.
+last_error() {
+  local line
+  line=$(grep -aE '^(Error|Refused): ' "$work/log" | tail -n 1) || line="exit code $etcdplan_exit"
+  code "${line//\`/\'}"
 }
 
-digest() { printf '%s\n' "$@" | git hash-object --stdin | cut -c -12; }
-
-# fetch_branch NAME: prints the newest commit of that branch, after fetching it with its history.
-fetch_branch() {
-  local options=(--quiet --no-tags --no-recurse-submodules)
-  [ "$(git rev-parse --is-shallow-repository)" = false ] || options+=(--unshallow)
-  forge_git fetch "${options[@]}" origin "refs/heads/$1"
-  git rev-parse FETCH_HEAD
+# run_on_files COMMAND FLAG...
+run_on_files() {
+  local recursive=(--recursive)
+  # Flags such as --restart are only for a single file.
+  if [ ${#paths[@]} = 1 ] && [ ! -d "${paths[0]}" ]; then recursive=(); fi
+  run_etcdplan "$@" "${recursive[@]}" "${paths[@]/#/--file=}"
 }
 
-# A run that has waited, or is repeated, starts from an old commit. Its files would undo what was merged since.
-check_out_newest() {
-  local newest
-  [ -n "$branch" ] || stop 64 "This command runs only on a branch, and not for a $request_noun or a tag."
-  newest=$(fetch_branch "$branch")
-  git checkout --quiet --detach "$newest"
-}
-
-# Runs etcdplan so that a cancel reaches it. Sets `etcdplan_exit`, and copies its output to $work/log. If the caller sets
-# `output`, standard output goes to that file instead.
+# Runs etcdplan so that a cancel reaches it, with `input` as its standard input. Sets `etcdplan_exit`, and copies its
+# output to $work/log.
 run_etcdplan() {
-  local logger output=${output:-$work/log}
+  local logger
   : >"$work/log"
-  : >"$output"
   if [ "$signals" != 0 ]; then
     etcdplan_exit=130
     return
   fi
   # Bash runs no trap while it waits for a command in the foreground.
-  etcdplan "$@" </dev/null >>"$output" 2>>"$work/log" &
+  etcdplan "$@" < <(echo "$input") >>"$work/log" 2>&1 &
   child=$!
   # A pipe would never end if a hook leaves a process behind. The trap is for GitLab, which signals every process.
   (trap '' INT TERM HUP && exec tail --lines=+1 --follow --sleep-interval=0.1 --pid="$child" "$work/log") &

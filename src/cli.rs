@@ -7,6 +7,7 @@ mod apply;
 mod args;
 mod backup;
 mod bug_report;
+mod ci;
 mod connection;
 mod console;
 mod diagnostic;
@@ -92,6 +93,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
         Command::Recover(args) => recover::run(args, console),
         Command::Inspect(args) => recover::inspect_disk(args, console),
         Command::Salvage(args) => recover::salvage_disk(args, console),
+        Command::Ci(command) => ci::run(command, console),
         Command::Relay { old, new } => relay::run(old, new, console),
         Command::Sandbox(args) => sandbox::run(args, console),
         Command::Explain { codes, format } => explain::run(codes, *format, console),

@@ -16,6 +16,7 @@ pub(crate) mod hosts;
 pub(crate) mod installs;
 pub(crate) mod intent;
 pub(crate) mod keyspace;
+pub(crate) mod last_change;
 pub(crate) mod links;
 pub(crate) mod peer_certificates;
 pub(crate) mod reboots;

@@ -8,6 +8,7 @@ pub use crate::evidence::comparison::Comparison;
 pub use crate::evidence::databases::{Databases, LeastFree};
 pub use crate::evidence::examination::Examination;
 pub use crate::evidence::intent::{Intent, Restarted};
+pub use crate::evidence::last_change::LastChange;
 pub use crate::evidence::links::BrokenLink;
 pub use crate::evidence::recording::{Evidence, Recording};
 pub use crate::evidence::remains::Remains;
@@ -21,6 +22,9 @@ pub use crate::plan::purpose::Purpose;
 pub use crate::plan::request::{ChangeRequest, Request, Task, UpkeepRequest};
 pub use crate::report::doctor::{checkup_page, checkup_text};
 pub use crate::report::plan::of_plan as report_of_plan;
+pub use crate::rollout::comment::Comment;
+pub use crate::rollout::decision::{Cause, Need, Review, Seen, Shown, Target, Verdict, decide};
+pub use crate::rollout::footprint::Footprint;
 pub use crate::topology::schema::file_schema;
 
 // The boundary, and the phases of the commands above it.

@@ -74,6 +74,7 @@
 //! | `gather/` | which evidence a plan, a recovery or a status needs |
 //! | `backend/` | the boundary to the world, its real implementation, the journal, and etcdplan's keys |
 //! | `report/` | plans, status and diagnoses as text, Markdown, HTML and JSON |
+//! | `rollout/` | which cluster gets its reviewed change next, and the markers of a request's comment |
 //! | `machines/` | the drivers, which work on hosts, and their shell scripts |
 //! | `etcd/` | the live cluster, through etcd's API |
 //! | `storage/` | etcd's files: the WAL, the database and backups |
@@ -122,6 +123,8 @@
 //! | | How is a host rebooted, and only once? | `plan/reboots.rs`, `apply/session/reboot.rs` |
 //! | | What does a run record in the cluster? | `apply/session/last_apply_record.rs`, `backend/keys/` |
 //! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `etcd/silence.rs`, `apply/session/deadline.rs` |
+//! | rollouts | What does a run do with each cluster? | `rollout/decision.rs`; `cli/apply/rollout.rs` carries it out |
+//! | | Where does a job find the reviews, and what does it write? | `cli/ci/`, `rollout/comment.rs` |
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
 //! | | Which survivor does it pick? | `plan/recovery/choose_survivor.rs` |
 //! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |
@@ -191,6 +194,7 @@ pub mod internal;
 pub mod machines;
 pub mod plan;
 pub mod report;
+mod rollout;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod safety;
 pub mod sim;

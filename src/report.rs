@@ -31,6 +31,7 @@ pub(crate) mod pasteable_commands;
 pub(crate) mod plan;
 mod recorded_settings;
 mod repeats;
+pub(crate) mod rollout;
 pub(crate) mod runs;
 mod settings;
 mod status;

@@ -89,6 +89,15 @@ impl Ending {
                 let mut outcome =
                     Outcome::examine(plan, &**backend.etcd(), verifies, interrupts).await;
                 outcome.check_alarms(plan, &found);
+                if let Some(Shortfall::DifferentData | Shortfall::OtherVersion) = outcome.shortfall
+                    && let Err(why) = Box::pin(record_shortfall(plan, backend.etcd())).await
+                {
+                    say(format!(
+                        "The cluster did not record this result: {}",
+                        why.message.as_str()
+                    )
+                    .into());
+                }
                 Ok(outcome)
             }
             Err(findings) => Err(findings),
@@ -283,6 +292,7 @@ async fn supersedes_unfinished_apply(
         Some(Task::Change(_)) => {
             unfinished_apply(&plan.base).is_some()
                 || matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(_)))
+                || matches!(last_apply::change(cluster, &plan.base).await, Ok(Some(last)) if !last.finished)
         }
         Some(Task::Upkeep(_)) => {
             matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(intent)) if intent.is_upkeep())
@@ -307,6 +317,17 @@ async fn update_records(
     written.and(flushed)
 }
 
+/// Every step is done, but a rollout must not take the change for complete.
+async fn record_shortfall(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(), Finding> {
+    let lock = match cluster.try_lock().await? {
+        LockAttempt::Taken(lock) => lock,
+        LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
+    };
+    let written = last_apply::reopen_change(&**cluster, &plan.plan_id).await;
+    lock.release().await;
+    written.map_err(key_unavailable)
+}
+
 async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), Finding> {
     let now = cluster.look().await.ok();
     let is_current = |now: &Observation| {
@@ -320,6 +341,7 @@ async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), 
     };
     let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
     plan.add_found_settings(&mut settings);
+    let earlier = last_apply::change(cluster, &now).await.unwrap_or_default();
     last_apply::write(
         cluster,
         &cluster.holder(),
@@ -327,6 +349,7 @@ async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), 
         &plan.base,
         ApplyState::Finished,
         &settings,
+        plan.last_change(earlier.as_ref(), true),
     )
     .await
     .map(drop)

@@ -45,7 +45,7 @@ pub async fn check_is_expected(
         )))
 }
 
-async fn unfinished_apply(cluster: &impl Etcd) -> Result<Option<Intent>, Finding> {
+pub(crate) async fn unfinished_apply(cluster: &impl Etcd) -> Result<Option<Intent>, Finding> {
     let Ok(live) = cluster.look().await else { return Ok(None) };
     last_apply::intent(cluster, &live).await
 }

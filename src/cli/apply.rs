@@ -2,9 +2,12 @@
 
 mod conclusion;
 mod confirmation;
-mod recorder;
+pub(super) mod recorder;
 mod result;
+pub(super) mod rollout;
+pub(super) mod several;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::signal::unix::{SignalKind, signal};
@@ -26,7 +29,7 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
-use crate::cli::{Exit, block_on, local_help};
+use crate::cli::{Exit, block_on, fleet, local_help};
 use crate::etcd::Cluster;
 use crate::gather::look::look;
 use crate::gather::planning::EvidenceFlags;
@@ -37,7 +40,7 @@ use crate::plan::request::{Request, Task};
 
 use conclusion::{conclude, name_new_cluster, reservation};
 use confirmation::{check_can_ask, confirm};
-use recorder::Recorder;
+use recorder::{Form, Recorder};
 pub(super) use result::ApplyResult;
 
 /// What the command line names.
@@ -48,24 +51,31 @@ enum Input {
 
 pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
     let console = Console { can_ask: console.can_ask && !args.no_input, ..console };
-    if args.format == TextOrJson::Text {
-        return apply(args, None, console);
+    if fleet::is_many(&args.file, args.recursive) {
+        return several::run(args, console);
     }
-    let recorder = Recorder::start(args.expect.clone(), console)?;
+    if args.format == TextOrJson::Text {
+        return apply_one(args, None, console);
+    }
+    let recorder = Recorder::start(Form::Document, args.expected_ids().next().cloned(), console)?;
     let recording = Console { final_result: Some(recorder), ..console };
-    let exit =
-        apply(args, Some(recorder), recording).unwrap_or_else(|findings| recording.fail(&findings));
+    let exit = apply_one(args, Some(recorder), recording)
+        .unwrap_or_else(|findings| recording.fail(&findings));
     recorder.print(exit, console);
     Ok(exit)
 }
 
-fn apply(
+fn apply_one(
     args: &Apply,
     recorder: Option<&Recorder>,
     mut console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
+    if args.expected_ids().count() > 1 {
+        return Err(Finding::error("E0001", "`--expect` has several ids for one cluster").into());
+    }
     let (wanted, input) = read_input(args)?;
+    let expected = args.expected_ids().next().map(String::as_str);
     let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
     block_on(async {
         let cluster = args.connection.cluster(Some(&wanted), console).await?;
@@ -74,10 +84,10 @@ fn apply(
         recorder.inspect(|it| it.record(|result| result.set_plan(&plan)));
         let cluster = Arc::new(client_for(&plan, cluster)?);
         let ended = async {
-            if let Some(id) = &args.expect {
+            if let Some(id) = expected {
                 check_is_expected(&plan, id, &*cluster).await?;
             }
-            let (expected, say) = (args.expect.as_deref(), &mut |line| console.note(line));
+            let say = &mut |line| console.note(line);
             if let Some(exit) = end_without_run(&plan, input.task(), expected, &cluster, say).await
             {
                 if plan.applyable {
@@ -116,7 +126,7 @@ fn read_input(args: &Apply) -> Result<(Wanted, Input), Vec<Finding>> {
         local_help::set_file_of_plan(&plan.source.file);
         return Ok((Wanted::of_plan(&plan)?, Input::SavedPlan(plan.into())));
     }
-    let wanted = file::topology(args.file.as_deref().unwrap_or("-".as_ref()))?;
+    let wanted = file::topology(args.file.first().map_or("-".as_ref(), PathBuf::as_path))?;
     let request = request(&wanted, &args.requests, args.hosts);
     Ok((wanted, Input::File(request.into())))
 }

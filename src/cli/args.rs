@@ -21,11 +21,11 @@ use clap::builder::styling::AnsiColor;
 use clap::{ArgAction, Args, ColorChoice, Parser, Subcommand, ValueEnum};
 use color_print::cstr;
 
-pub(super) use apply::{Apply, Lock};
+pub(super) use apply::{Apply, ChangeIds, Lock};
 pub(super) use backup::{Backup, BackupCommand, Verify};
 pub(super) use doctor::{Doctor, DoctorFormat};
 pub(super) use follow_up::{
-    command_line, connection_flags, endpoint_flags, from_host_flags, only_file,
+    command_line, connection_flags, endpoint_flags, from_host_flags, only_file, set_turn,
 };
 pub(super) use hosts::{HostFlags, Login};
 pub(super) use observe_and_adopt::{Adopt, Cluster, Observe};
@@ -143,6 +143,9 @@ pub(super) enum Command {
         #[arg(long, default_value = "text")]
         format: TextOrJson,
     },
+    /// Decide and write for a job of the action
+    #[command(hide = true, subcommand)]
+    Ci(Ci),
     /// Print a JSON Schema, for editors and other programs
     #[command(hide = true)]
     Schema { name: Schema },
@@ -168,6 +171,14 @@ pub(super) enum Command {
         #[arg(value_parser = host_and_port)]
         new: String,
     },
+}
+
+/// The jobs of the action, which is the only caller.
+#[derive(Debug, Subcommand)]
+pub(super) enum Ci {
+    Plan(Plan),
+    Apply(Apply),
+    Manual(Apply),
 }
 
 fn host_and_port(text: &str) -> Result<String, &'static str> {

@@ -38,7 +38,7 @@ pub(super) struct Console {
     pub(super) is_quiet: bool,
     /// Whether findings are printed as JSON.
     pub(super) reports_json: bool,
-    /// If there is one, it gets all findings too, and standard output is left to it.
+    /// If there is one, it gets all findings too, and standard output is left to it if it is printed.
     pub(super) final_result: Option<&'static dyn FinalResult>,
     /// Makes the commands in a help ready to be pasted.
     pub(super) complete_help: fn(&mut [Finding]),
@@ -46,6 +46,8 @@ pub(super) struct Console {
 
 /// A document that a command prints at its end.
 pub(super) trait FinalResult: Debug + Sync {
+    fn is_printed(&self) -> bool;
+
     fn add_findings(&self, findings: &[Finding]);
 }
 
@@ -67,7 +69,7 @@ impl Console {
     /// Prints the result of a command: a report, JSON, a script.
     pub(super) fn print(self, document: &str) -> Result<Exit, Vec<Finding>> {
         self.redraw("");
-        if self.final_result.is_some() {
+        if self.final_result.is_some_and(FinalResult::is_printed) {
             write_stderr(document);
             return Ok(Exit::Done);
         }

@@ -1,8 +1,9 @@
-//! The topology files of a command that takes many: `plan`, `status` and `validate`.
+//! The topology files of a command that takes many: `plan`, `apply`, `status` and `validate`.
 
 mod changed;
 mod folders;
 mod names;
+mod order;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf, absolute};
@@ -20,6 +21,7 @@ use crate::topology::{self, Contents};
 
 pub(super) use changed::ChangedPaths;
 pub(super) use names::FileNames;
+use order::Order;
 
 /// How many clusters are contacted concurrently.
 const AT_ONCE: usize = 16;
@@ -29,6 +31,7 @@ pub(super) struct Fleet {
     pub(super) files: Vec<FleetFile>,
     /// Names the folders that were not searched.
     pub(super) skipped_folders: Option<Finding>,
+    pub(super) order: Option<Order>,
     is_recursive: bool,
 }
 
@@ -36,7 +39,7 @@ pub(super) struct FleetFile {
     pub(super) path: PathBuf,
     pub(super) contents: Result<Contents<Wanted>, Vec<Finding>>,
     /// The [`resolved`] path.
-    real_path: PathBuf,
+    pub(super) real_path: PathBuf,
     /// The resolved paths of the files that it inherits from, including one that could not be read.
     extended: Vec<PathBuf>,
 }
@@ -53,7 +56,28 @@ impl Fleet {
         let listing = folders::list(paths, is_recursive)?;
         let files: Vec<_> = listing.files.iter().map(|path| FleetFile::read(path)).collect();
         let read: BTreeSet<_> = files.iter().flat_map(FleetFile::inputs).collect();
-        Ok(Self { skipped_folders: listing.warning(&read), files, is_recursive })
+        Ok(Self { skipped_folders: listing.warning(&read), files, order: None, is_recursive })
+    }
+
+    /// The same, in the order that the repository has written, if there is one.
+    pub(super) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
+        let mut fleet = Self::read(paths, is_recursive)?;
+        let order = paths.first().map(|path| Order::find(path)).transpose()?.flatten();
+        if let Some(order) = order.as_ref().filter(|_| fleet.clusters().len() > 1) {
+            let mut valid = fleet.clusters().into_iter().filter(|file| file.contents.is_ok());
+            valid.try_for_each(|file| order.check_has(file))?;
+            fleet.files.sort_by_key(|file| order.position(file));
+        }
+        Ok(Self { order, ..fleet })
+    }
+
+    /// Without a written order, one folder does not say which of its subfolders comes first.
+    pub(super) fn check_order_is_known(&self, paths: &[PathBuf]) -> Result<(), Finding> {
+        let folders: BTreeSet<_> = self.clusters().into_iter().map(|it| it.path.parent()).collect();
+        match paths {
+            [folder] if self.order.is_none() && folders.len() > 1 => Err(Order::is_missing(folder)),
+            _ => Ok(()),
+        }
     }
 
     /// The files that are not shared. An invalid file may be a cluster's, so it is among them.
@@ -171,7 +195,7 @@ pub(super) async fn concurrently<T>(tasks: impl Iterator<Item: Future<Output = T
 }
 
 /// One spelling for all paths to a file, even if the file or its folder was deleted.
-fn resolved(path: &Path) -> PathBuf {
+pub(super) fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| in_resolved_folder(path))
 }
 

@@ -36,6 +36,10 @@ impl Results {
         self.files.push(Err(report::failure(file, findings)));
     }
 
+    pub(super) fn files(&self) -> &[Planned] {
+        &self.files
+    }
+
     /// All of them as one document.
     pub(super) fn render(&self, format: Format, is_verbose: bool) -> String {
         let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::base::finding::Finding;
 use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
+use crate::cli::connection::Connection;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::fleet::{self, ChangedPaths, FileNames, Fleet, FleetFile};
@@ -21,7 +22,7 @@ use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::report::{self, PlanView, failure, github, html, markdown, outage};
 
 pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Finding>> {
-    let fleet = match Fleet::read(&args.file, args.recursive) {
+    let fleet = match Fleet::in_order(&args.file, args.recursive) {
         Ok(fleet) => fleet,
         Err(finding) => return fail_as_a_whole(finding, args, console),
     };
@@ -30,21 +31,31 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
         Ok(files) => files,
         Err(finding) => return fail_as_a_whole(finding, args, console),
     };
+    let names = &FileNames::new(&fleet, &args.file);
+    let planning = files.iter().map(|file| Box::pin(OneFile::new(file, names, args).plan(console)));
+    let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
+    Ok(report(&files, with_duplicates(plans, &files, &fleet), names, args, console)?.1)
+}
+
+/// Prints and saves the plans of these files.
+pub(super) fn report(
+    files: &[&FleetFile],
+    plans: Vec<Result<Document, Vec<Finding>>>,
+    names: &FileNames<'_>,
+    args: &args::Plan,
+    console: Console,
+) -> Result<(Results, Exit), Vec<Finding>> {
     if files.is_empty() {
         console.note("The changed files touch no cluster.");
         // The files of an earlier run must not pass for the result of this one.
         Results::default().write(&args.output)?;
-        return Ok(Exit::Done);
+        return Ok((Results::default(), Exit::Done));
     }
     let is_one = !fleet::is_many(&args.file, args.recursive);
-    let names = &FileNames::new(&fleet, &args.file);
-    let tasks = files.iter().map(|file| OneFile { file, names, args, is_one });
-    let planning = tasks.clone().map(|task| Box::pin(task.plan(console)));
-    let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
-
+    let tasks = files.iter().map(|file| OneFile::new(file, names, args));
     let mut results = if is_one { Results::default() } else { Results::for_many() };
     let mut exits = Vec::new();
-    for (task, made) in tasks.zip(with_duplicates(plans, &files, &fleet)) {
+    for (task, made) in tasks.zip(plans) {
         if args.output.format == Format::Text && !exits.is_empty() {
             console.print("\n")?;
         }
@@ -64,7 +75,7 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
         console.print(&results.render(args.output.format, args.output.verbose))?;
     }
     results.write(&args.output)?;
-    Ok(Exit::worst(&exits))
+    Ok((results, Exit::worst(&exits)))
 }
 
 /// Reports an error that keeps all files from being planned.
@@ -82,7 +93,7 @@ fn fail_as_a_whole(
 }
 
 /// The files of all clusters, or of those that `--changed` touches.
-fn files_to_plan<'f>(
+pub(super) fn files_to_plan<'f>(
     fleet: &'f Fleet,
     args: &args::Plan,
     console: Console,
@@ -104,13 +115,13 @@ fn files_to_plan<'f>(
         }
     }
     if files.len() > 1 {
-        refuse_flags_for_one(args)?;
+        refuse_flags_for_one(&args.requests, &args.connection)?;
     }
     Ok(files)
 }
 
 /// Adds a finding to each result whose cluster has another file, even one that is not planned.
-fn with_duplicates(
+pub(super) fn with_duplicates(
     plans: Vec<Result<Document, Vec<Finding>>>,
     files: &[&FleetFile],
     fleet: &Fleet,
@@ -134,15 +145,19 @@ fn is_joined(format: Format, is_one: bool) -> bool {
 
 /// The plan of one file.
 #[derive(Clone, Copy)]
-struct OneFile<'a> {
+pub(super) struct OneFile<'a> {
     file: &'a FleetFile,
     names: &'a FileNames<'a>,
     args: &'a args::Plan,
     is_one: bool,
 }
 
-impl OneFile<'_> {
-    async fn plan(self, console: Console) -> Result<Document, Vec<Finding>> {
+impl<'a> OneFile<'a> {
+    pub(super) fn new(file: &'a FleetFile, names: &'a FileNames<'a>, args: &'a args::Plan) -> Self {
+        Self { file, names, args, is_one: !fleet::is_many(&args.file, args.recursive) }
+    }
+
+    pub(super) async fn plan(self, console: Console) -> Result<Document, Vec<Finding>> {
         let args = self.args;
         let wanted = self.file.wanted()?;
         let request = request(wanted, &args.requests, args.hosts);
@@ -204,6 +219,7 @@ impl OneFile<'_> {
                 Some(path) => {
                     let of_plan = [
                         "file",
+                        "recursive",
                         "format",
                         "restart",
                         "reboot",
@@ -223,7 +239,7 @@ impl OneFile<'_> {
                 }
                 None => command_line(
                     &["apply", "-f", &self.file.path.to_string_lossy()],
-                    &["file", "format"],
+                    &["file", "recursive", "format"],
                 ),
             };
             console.note(format!("To perform it: `{command}`"));
@@ -316,18 +332,21 @@ pub(super) fn print(
     if format == Format::Json { console.print_json(&text) } else { console.print(&text) }
 }
 
-fn refuse_flags_for_one(args: &args::Plan) -> Result<(), Finding> {
+pub(super) fn refuse_flags_for_one(
+    requests: &Requests,
+    connection: &Connection,
+) -> Result<(), Finding> {
     fleet::refuse_flags(&[
-        (args.connection.has_endpoints(), "--endpoints"),
-        (!args.requests.replace.is_empty(), "--replace"),
-        (!args.requests.restart.is_empty(), "--restart"),
-        (!args.requests.reboot.is_empty(), "--reboot"),
-        (!args.requests.defragment.is_empty(), "--defragment"),
-        (args.requests.free_space, "--free-space"),
-        (args.requests.trust.is_some(), "--trust"),
-        (args.requests.allow_outage, "--allow-outage"),
-        (args.requests.bootstrap, "--bootstrap"),
-        (args.requests.downgrade, "--downgrade"),
-        (args.requests.destroy, "--destroy"),
+        (connection.has_endpoints(), "--endpoints"),
+        (!requests.replace.is_empty(), "--replace"),
+        (!requests.restart.is_empty(), "--restart"),
+        (!requests.reboot.is_empty(), "--reboot"),
+        (!requests.defragment.is_empty(), "--defragment"),
+        (requests.free_space, "--free-space"),
+        (requests.trust.is_some(), "--trust"),
+        (requests.allow_outage, "--allow-outage"),
+        (requests.bootstrap, "--bootstrap"),
+        (requests.downgrade, "--downgrade"),
+        (requests.destroy, "--destroy"),
     ])
 }

@@ -112,7 +112,7 @@ impl Cluster {
         }
         let state = if finished { ApplyState::Finished } else { ApplyState::Begun(None) };
         // The caller may start members with any settings, so their record is dropped.
-        last_apply::write(self, holder, plan_id, seen, state, &GivenSettings::default())
+        last_apply::write(self, holder, plan_id, seen, state, &GivenSettings::default(), None)
             .await
             .map(drop)
     }

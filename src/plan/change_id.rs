@@ -8,6 +8,7 @@ use crate::base::json;
 use crate::base::text::sha256;
 use crate::cluster::op::Op;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
+use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::Scope;
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
@@ -44,6 +45,24 @@ impl Document {
             min_can_lose: self.summary.min_can_lose,
             old_values: self.old_values(),
         }
+    }
+
+    /// What the cluster has on record once this plan has begun or finished. A member that one attempt has taken down
+    /// must not count as down before the next.
+    pub(crate) fn last_change(
+        &self,
+        earlier: Option<&LastChange>,
+        finished: bool,
+    ) -> Option<LastChange> {
+        if self.purpose() != Purpose::Change || self.leaves_file_out() {
+            return earlier.cloned();
+        }
+        let topology = self.scope().file;
+        let continued =
+            earlier.filter(|last| !last.finished || last.topology == topology || !self.needs_run());
+        let down_before =
+            continued.map_or_else(|| self.base.down().collect(), |it| it.down_before.clone());
+        Some(LastChange { plan_id: self.plan_id.clone(), topology, finished, down_before })
     }
 
     /// The same new value is another change if it replaces another old one: a raise may have become a cut.

@@ -39,7 +39,7 @@ pub(crate) fn html_overview(files: &[Planned]) -> String {
     let body = html! {
         header {
             p { "etcdplan · " (subject) }
-            h1.refused[overview.is_blocked()] { (headline) }
+            h1.refused[overview.is_blocked()] { (inline(&headline)) }
         }
         main {
             (clusters(rows, &others))
@@ -48,7 +48,7 @@ pub(crate) fn html_overview(files: &[Planned]) -> String {
             }
         }
     };
-    page(&format!("{subject} · {headline}"), &[STYLE, OVERVIEW_STYLE].concat(), &body)
+    page(&format!("{subject} · {}", bare(&headline)), &[STYLE, OVERVIEW_STYLE].concat(), &body)
 }
 
 /// A whole page, which may use this style sheet and load nothing else.

@@ -88,9 +88,13 @@ fn comment(report: &Report, parts: &[Part], omissions: Option<String>) -> String
     let mut comment = format!("{}### {}\n\n", marker(facts.clone()), heading(report));
     comment.extend(omissions);
     comment.extend(parts.iter().map(|part| part.text.as_str()));
+    comment + &footer(facts)
+}
+
+fn footer<'r>(facts: impl Iterator<Item = &'r (&'static str, Text)>) -> String {
     let facts =
         facts.map(|(name, fact)| format!("{name} {}", code(&shortened(fact.as_str(), LINE))));
-    comment + "<sub>" + &facts.collect::<Vec<_>>().join(" · ") + "</sub>\n"
+    format!("<sub>{}</sub>\n", facts.collect::<Vec<_>>().join(" · "))
 }
 
 fn heading(report: &Report) -> String {
@@ -209,7 +213,7 @@ fn table_row(row: &Row, is_signed: bool, (place, remarks): (usize, &[Text])) -> 
 }
 
 /// Escapes inline text so that none of it becomes markup, a link or a mention.
-fn inline(text: &Text) -> String {
+pub(super) fn inline(text: &Text) -> String {
     text.write(|style, run| match style {
         Style::Plain => prose(run),
         Style::Code => code(run),

@@ -9,7 +9,7 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::plan::Summary;
 use crate::report::overview::pattern::Names;
-use crate::report::plan::{CHANGE, CLUSTER, FILE, NO_CHANGES, outage};
+use crate::report::plan::{CLUSTER, FILE, NO_CHANGES, outage};
 use crate::report::status::problems;
 use crate::report::{
     Cell, Column, Depth, PlanView, Planned, Reader, Report, Row, Section, Sign, code, counted,
@@ -21,6 +21,9 @@ pub(super) use group::Group;
 
 /// How much of a name or a message a row shows, in bytes. The report below the table has all of it.
 const CELL: usize = 100;
+
+/// Up to this many clusters each show their own members that come and go.
+const FEW: usize = 5;
 
 pub(super) struct Overview {
     /// The worst first.
@@ -36,6 +39,10 @@ pub(super) struct Cluster {
     /// What is wrong with the cluster now, whatever the plan does.
     problem: Option<Text>,
     summary: Summary,
+    /// The members that its plan destroys.
+    leaving: Vec<String>,
+    /// Its name, or its file if the name does not tell it from the others.
+    label: String,
     names: Names,
 }
 
@@ -67,6 +74,12 @@ impl Overview {
         let files = files.iter().enumerate();
         let mut clusters: Vec<_> =
             files.map(|(position, file)| Cluster::new(position, file, reader)).collect();
+        let labels: Vec<_> = clusters.iter().map(|cluster| cluster.label.clone()).collect();
+        for cluster in &mut clusters {
+            if labels.iter().filter(|label| **label == cluster.label).count() > 1 {
+                cluster.label = code(cluster.report.fact(FILE).unwrap_or_default());
+            }
+        }
         clusters.sort_by_key(Cluster::rank);
         Self { groups: Group::all(clusters) }
     }
@@ -81,20 +94,38 @@ impl Overview {
         counted(self.clusters().count(), "cluster")
     }
 
-    /// `1 refused, 3 to change, 8 unchanged. 2 members to destroy.` It is `No changes.` only if that is all there is to say.
-    pub(super) fn headline(&self) -> String {
+    /// `1 refused, 2 with changes. Destroys infra2 of prod. Can lose 1 voter at worst.` It is `No changes.` only if that is
+    /// all there is to say.
+    pub(super) fn headline(&self) -> Text {
         if self.groups.iter().all(Group::is_unchanged) {
-            return NO_CHANGES.to_owned();
+            return NO_CHANGES.into();
         }
         let words: Vec<_> = self.clusters().map(|cluster| cluster.outcome.words()).collect();
         let counts = words.chunk_by(|one, next| one == next);
         let counts = counts.filter_map(|same| Some(format!("{} {}", same.len(), same.first()?)));
         let counts = counts.collect::<Vec<_>>().join(", ");
-        let changed = self.clusters().filter(|cluster| cluster.outcome == Outcome::Changes);
-        match changed.map(|cluster| cluster.summary.destroy).sum::<usize>() {
-            0 => format!("{counts}."),
-            members => format!("{counts}. {} to destroy.", counted(members, "member")),
+        let mut changed: Vec<_> =
+            self.clusters().filter(|it| it.outcome == Outcome::Changes).collect();
+        changed.sort_by_key(|cluster| cluster.position);
+        let leaving = changed.iter().flat_map(|cluster| {
+            cluster.leaving.iter().map(|member| {
+                format!("{} of {}", code(shortened(member, CELL)), shortened(&cluster.label, CELL))
+            })
+        });
+        let leaving: Vec<_> = leaving.collect();
+        let destroys = match leaving.len() {
+            0 => "Destroys no member".to_owned(),
+            count if count < FEW => format!("Destroys {}", leaving.join(", ")),
+            count => format!("Destroys {count} members"),
+        };
+        match changed.iter().map(|cluster| cluster.summary.min_can_lose).min() {
+            None => format!("{counts}."),
+            Some(..0) => format!("{counts}. {destroys}. Stops all writes for a while."),
+            Some(least) => {
+                format!("{counts}. {destroys}. Can lose {} at worst.", counted(least, "voter"))
+            }
         }
+        .into()
     }
 
     /// Whether a file has no plan that can be applied.
@@ -113,9 +144,9 @@ impl Overview {
 pub(super) fn table(mut rows: Vec<(&Cluster, Row)>) -> Section {
     rows.sort_by_key(|(cluster, _)| (cluster.outcome > Outcome::Down, cluster.position));
     let rows = rows.into_iter().map(|(_, row)| row).collect();
-    let [cluster, file, result, change] = ["cluster", "file", "result", "change"].map(Column::Text);
+    let [cluster, members] = ["cluster", "members"].map(Column::Text);
     let [order, can_lose, details] = ["order", "can lose", "details"].map(Column::Number);
-    let columns = vec![order, cluster, file, result, can_lose, details, change];
+    let columns = vec![order, cluster, members, can_lose, details];
     Section { title: "Clusters", depth: Depth::Normal, columns, rows }
 }
 
@@ -148,7 +179,22 @@ impl Cluster {
             report.sections.retain(|section| !section.is_folded());
         }
         let names = Names::new(report.fact(FILE).unwrap_or_default(), plan);
-        Self { position, report, outcome, problem, summary, names }
+        let leaving = plan.iter().flat_map(|plan| {
+            let leaving = plan.turnover().leaving;
+            let members = plan.base.members.iter();
+            members.filter(move |it| leaving.contains(&plan.name(it))).map(ToString::to_string)
+        });
+        let label = code(report.fact(CLUSTER).or(report.fact(FILE)).unwrap_or_default());
+        Self {
+            position,
+            report,
+            outcome,
+            problem,
+            summary,
+            leaving: leaving.collect(),
+            label,
+            names,
+        }
     }
 
     /// Whether even its row is folded away.
@@ -158,20 +204,13 @@ impl Cluster {
 
     /// Its row. `details` is the number of the report that shows its plan. Without a report, it gets no id.
     pub(super) fn row(&self, details: Option<usize>) -> Row {
-        let fact = |name| self.report.fact(name).map(code).unwrap_or_default();
         let has_plan = self.outcome > Outcome::Refused;
-        let [details, change] = match details {
-            Some(number) => [number.into(), fact(CHANGE).into()],
-            None => ["".into(), Cell { text: "not shown".into(), is_alarming: true }],
-        };
         let cells = [
             (self.position + 1).into(),
-            shortened(&fact(CLUSTER), CELL).into(),
-            fact(FILE).into(),
+            shortened(&self.label, CELL).into(),
             self.result(),
             if has_plan { spare_voters(self.summary.min_can_lose) } else { "".into() },
-            details,
-            change,
+            details.map_or(Cell { text: "not shown".into(), is_alarming: true }, Cell::from),
         ];
         Row::new(Sign::Same, cells)
     }
@@ -218,7 +257,7 @@ impl Outcome {
             Self::Refused => "refused",
             Self::Down => "down",
             Self::NeedsAttention => "in need of attention",
-            Self::Changes => "to change",
+            Self::Changes => "with changes",
             Self::UnchangedWithWarnings | Self::Unchanged => "unchanged",
         }
     }

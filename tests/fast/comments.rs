@@ -126,9 +126,16 @@ fn the_worst_comes_first_and_only_what_is_well_is_folded() {
 
     let page = planned(&folder, "html");
     let (table, rest) = page.split_once("</table>").unwrap();
-    let files: Vec<_> = table.split("sites/s").skip(1).map(|file| &file[..3]).collect();
-    assert_eq!(files.join(" "), "008 009 010 002 003 004 005 006 007 011");
-    assert!(rest.split_once("<summary>3 unchanged clusters").unwrap().1.contains("s012.yaml"));
+    let names = table
+        .split_once("<table")
+        .unwrap()
+        .1
+        .split("<code>")
+        .skip(1)
+        .filter_map(|cell| cell.split_once('<'));
+    let names: Vec<_> = names.map(|(name, _)| name).filter(|name| name.starts_with('s')).collect();
+    assert_eq!(names.join(" "), "s8 s9 sites/s010.yaml s2 s3 s4 s5 s6 s7 s11");
+    assert!(rest.split_once("<summary>3 unchanged clusters").unwrap().1.contains(">s12<"));
     assert_eq!(page.matches("<article>").count(), reports(&comment));
 }
 
@@ -162,8 +169,18 @@ fn a_difference_in_substance_is_shown() {
         Site { more: "policy: { wipeRemoved: true }", ..REPLACEMENT },
     ];
     let comment = comment([sites, sites].concat());
-    assert!(comment.contains("· 20 to change."), "{comment}");
+    assert!(comment.contains("· 20 with changes."), "{comment}");
     assert_eq!(comment.matches("and 1 more like it").count(), sites.len(), "{comment}");
+}
+
+#[test]
+fn a_few_clusters_each_show_who_comes_and_goes() {
+    let few = comment([REPLACEMENT; 5]);
+    assert!(
+        reports(&few) == 5 && few.contains("+ m4.s5 ") && few.contains("Destroys 5 members"),
+        "{few}"
+    );
+    assert_eq!(reports(&comment([REPLACEMENT; 6])), 1);
 }
 
 #[test]

@@ -21,7 +21,7 @@ fn each_folder_imports_only_those_below_it() {
     let entries = fs::read_dir("src").unwrap().map(|entry| entry.unwrap().path());
     let folders: BTreeSet<_> = entries.filter(|path| path.is_dir()).collect();
     assert_eq!(folders, layers.iter().map(|name| Path::new("src").join(name)).collect());
-    assert_eq!(layers.len(), 18);
+    assert_eq!(layers.len(), 19);
 
     for (module, imports) in imports() {
         let layer = layers.iter().position(|name| *name == module[0]);

@@ -50,6 +50,7 @@ mod recorded_settings;
 mod recovery;
 mod released;
 mod report;
+mod rollouts;
 mod rules;
 mod runs;
 mod saved;

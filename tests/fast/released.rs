@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use etcdplan::observation::LastApply;
 use etcdplan::survey::Disk;
@@ -200,50 +199,33 @@ fn unfinished_reboots_and_changes_of_settings_are_continued() {
     }
 }
 
-/// Lets the job `apply` of the action read the comment in `$COMMENT`, and prints what it then knows.
-const READ_COMMENT: &str = r#"
-set -euo pipefail
-for script in job clusters comment rollout apply; do source "action/$script.sh"; done
-forge_account() { echo bot; }
-forge_comments() { jq --raw-input --slurp '{id: 1, body: ., author: "bot", updated: "2026-01-01"}' "$COMMENT"; }
-forge_client=jq ETCDPLAN_CI_TOKEN=unused paths=(clusters) run_id=13 number=1 merged_at=2026-01-02
-last_commit=$(sed -n 's/^Planned for commit \([0-9a-f]*\) .*/\1/p' "$COMMENT")
-log_in
-read_review
-for file in "${commented_files[@]}"; do echo "$file ${reviewed[$file]} ${finished[$file]:-open}"; done
-echo "down: $down_before"
-for question in has_plan is_marked_by_another_run has_unfinished_job has_cluster_without_result was_applied_by_old_release; do
-  if $question; then echo $question; fi
-done
-"#;
-
 /// A pull request may be planned, merged and re-run under three different releases.
 #[test]
 fn the_action_reads_the_markers_and_the_result_of_a_comment() {
-    let folder = Release("e5c277f0").folder();
     let read = |name: &str| {
-        let work = tempfile::tempdir().unwrap();
-        let mut bash = Command::new("bash");
-        bash.args(["-c", READ_COMMENT]).env("work", work.path()).env_remove("ETCDPLAN_CI_NAME");
-        let ended =
-            bash.env("COMMENT", folder.join(format!("comments/{name}.md"))).output().unwrap();
-        assert!(ended.status.success(), "{ended:?}");
-        String::from_utf8(ended.stdout).unwrap()
+        let file = Release("e5c277f0").folder().join(format!("comments/{name}.md"));
+        let text = fs::read_to_string(file).unwrap();
+        let comment = etcdplan::internal::Comment::parse(&text).unwrap();
+        assert_eq!(comment.to_string(), text);
+        let lines = comment.files().map(|(position, file)| {
+            let review = comment.review(position, "6001cf3c8b88", "12");
+            let down: Vec<_> =
+                review.down_before.iter().flatten().map(ToString::to_string).collect();
+            let (id, done, stopped) =
+                (review.shown.unwrap().id, review.is_done, review.has_stopped_this_run);
+            format!("{file} {id} done={done} stopped={stopped} down={}", down.concat())
+        });
+        lines.collect::<Vec<_>>()
     };
-    let known = |[first, second]: [&str; 2], rest: &str| {
-        format!(
-            "clusters/first.yaml 22e2edd0c7ce549d5de867a68dd4237e {first}\n\
-             clusters/second.yaml 31c8864525297240a909918e53cfdf99 {second}\n{rest}"
-        )
+    let known = |[first, second]: [bool; 2], rest: &str| {
+        [
+            format!("clusters/first.yaml 22e2edd0c7ce549d5de867a68dd4237e done={first} {rest}"),
+            format!("clusters/second.yaml 31c8864525297240a909918e53cfdf99 done={second} {rest}"),
+        ]
     };
-    let marked = "down: b9cc57f8fd18b1d7\nhas_plan\nis_marked_by_another_run\n";
-    assert_eq!(
-        read("planned"),
-        known(["open"; 2], "down: \nhas_plan\nhas_cluster_without_result\n")
-    );
-    let unfinished = format!("{marked}has_unfinished_job\nhas_cluster_without_result\n");
-    assert_eq!(read("failed"), known(["unchanged", "open"], &unfinished));
-    assert_eq!(read("applied"), known(["unchanged", "applied"], marked));
+    assert_eq!(read("planned"), known([false; 2], "stopped=false down="));
+    assert_eq!(read("failed"), known([true, false], "stopped=true down=b9cc57f8fd18b1d7"));
+    assert_eq!(read("applied"), known([true; 2], "stopped=false down=b9cc57f8fd18b1d7"));
 }
 
 #[test]

@@ -44,6 +44,7 @@ mod refusals;
 mod released;
 mod results;
 mod reviews;
+mod rollouts;
 mod runs;
 mod soak;
 mod status;

@@ -84,17 +84,15 @@ def reply(value: object, status: int = 200) -> Response:
     return Response(status, json.dumps(value).encode())
 
 
-def merged(repository: str, commit: str | None = None) -> list[Any]:
+def merged(repository: str, commit: str) -> list[Any]:
     pulls = gitea.api("GET", f"repos/{gitea.OWNER}/{repository}/pulls?state=closed")
-    return [pull for pull in pulls if pull["merged"] and commit in (None, pull["merge_commit_sha"])]
+    return [pull for pull in pulls if pull["merged"] and commit == pull["merge_commit_sha"]]
 
 
 def github(method: str, path: list[str], body: Any, user: str) -> Response:
     match method, path:
         case "GET", ["user"] if user == gitea.BOT:
             return reply({"message": "Resource not accessible by integration"}, 403)
-        case "GET", ["repos", _, repository, "pulls"]:
-            return reply(merged(repository))
         case "GET", ["repos", _, repository, "commits", commit, "pulls"]:
             return reply(merged(repository, commit))
         case "GET", [*_, "comments"]:
@@ -116,8 +114,6 @@ def gitlab(method: str, path: list[str], body: Any, user: str) -> Response:
     _, project, *rest = path
     base = f"repos/{gitea.OWNER}/{project}"
     match method, rest:
-        case "GET", ["merge_requests"]:
-            return reply([merge_request(pull) for pull in merged(project)])
         case "GET", ["repository", "commits", commit, "merge_requests"]:
             return reply([merge_request(pull) for pull in merged(project, commit)])
         case "GET", ["merge_requests", number]:

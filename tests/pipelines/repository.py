@@ -76,6 +76,9 @@ class Repository:
         wait_until("Gitea has merged", lambda: gitea.try_api("POST", path, {"Do": style}).status == 200)
         return Push(before, self.switch_to_main())
 
+    def approve(self, request: Request) -> None:
+        gitea.api("POST", f"{self.path}/pulls/{request.number}/reviews", {"event": "APPROVED"}, gitea.OTHER_BOT)
+
     def comments(self, request: Request, user: str = gitea.BOT) -> list[str]:
         comments = gitea.api("GET", f"{self.path}/issues/{request.number}/comments")
         return [comment["body"] for comment in comments if comment["user"]["login"] == user]

@@ -17,6 +17,16 @@ CHECKOUT = "actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1"
 run_ids = itertools.count(1001)
 
 
+def released_action(commit: str) -> Path:
+    folder = WORK / f"action-{commit}"
+    folder.mkdir(exist_ok=True)
+    run(
+        "git", "-c", "safe.directory=*", "archive", f"--output={folder}.tar", commit, "action", "action.yml", cwd=SOURCE
+    )
+    run("tar", "-xf", f"{folder}.tar", "--exclude=comment-on-file", cwd=folder)
+    return folder
+
+
 class Job:
     """A job that has started."""
 
@@ -45,6 +55,7 @@ class GitHub:
     def __init__(self, repository: Repository) -> None:
         self.repository = repository
         self.account = gitea.BOT
+        self.action = ACTION
         self.runs_by_commit: dict[str, int] = {}
 
     def plan(self, request: Request, fork: str | None = None) -> Job:
@@ -61,8 +72,16 @@ class GitHub:
         run_id = self.runs_by_commit.setdefault(push.after, next(run_ids))
         return self.start("apply", self.repository.clone(push.after), "push", event, run_id)
 
-    def check_in_merge_queue(self) -> Job:
-        return self.start("plan", self.repository.clone("origin/main"), "merge_group", {"action": "checks_requested"})
+    def check_in_merge_queue(self, *requests: Request) -> Job:
+        """Checks the last of these requests, behind the others."""
+        folder = self.repository.clone("origin/main")
+        for request in requests:
+            base = run("git", "rev-parse", "HEAD", cwd=folder)
+            run("git", "merge", "--no-ff", "--no-edit", request.commit, cwd=folder)
+        ref = f"refs/heads/gh-readonly-queue/main/pr-{requests[-1].number}-{base}"
+        run("git", "push", "origin", f"HEAD:{ref}", cwd=folder)
+        group = {"head_ref": ref, "base_sha": base, "base_ref": "refs/heads/main"}
+        return self.start("plan", folder, "merge_group", {"action": "checks_requested", "merge_group": group})
 
     def drift(self) -> Job:
         return self.start("drift", self.repository.clone("origin/main"), "schedule", {})
@@ -89,7 +108,7 @@ class GitHub:
             "--use-new-action-cache",
             f"--github-instance={proxy.HOST}",
             f"--local-repository={CHECKOUT}={SOURCE}/tests/pipelines/checkout",
-            f"--local-repository=OWNER/etcdplan@COMMIT={ACTION}",
+            f"--local-repository=OWNER/etcdplan@COMMIT={self.action}",
             f"--env=GITHUB_RUN_ID={run_id or job_id}",
             f"--secret=GITHUB_TOKEN={gitea.tokens[self.account]}",
             *(f"--secret=ETCD_{user.upper()}_PASSWORD={password}" for user, password in PASSWORDS.items()),

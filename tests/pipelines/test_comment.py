@@ -55,7 +55,7 @@ class Comment(Story):
         request = self.repository.update(request)
         self.github.plan(request).fails("exit-code=1")
         self.github.apply(self.repository.merge(request)).fails()
-        self.assert_comment(request, "membres", "Nothing was applied")
+        self.assert_comment(request, "membres", "**Stopped at**")
 
     def test_a_copied_file(self) -> None:
         cluster = self.cluster()

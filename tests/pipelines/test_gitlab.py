@@ -1,6 +1,6 @@
 """GitLab's example keeps the same promise."""
 
-from machine import append, replace
+from machine import append
 from story import Story, printed_ids
 
 
@@ -21,7 +21,6 @@ class Pipeline(Story):
 
     def test_another_change_needs_the_manual_run(self) -> None:
         self.delete_examples()
-        replace(self.folder / ".gitlab-ci.yml", "        clusters/dev\n        clusters/staging\n", "")
         cluster = self.cluster()
         self.cluster("prod/us")
         append(cluster.file, "# A remark.\n")

@@ -76,7 +76,7 @@ class OtherJobs(Story):
     def test_only_the_input_file(self) -> None:
         workflow = self.workflows / "plan.yml"
         workflow.write_text(
-            re.sub(r"(?s)command: .*clusters/prod", "file: clusters/prod/eu.yaml", workflow.read_text())
+            re.sub(r"(?s)command: .*files: clusters", "file: clusters/prod/eu.yaml", workflow.read_text())
         )
         cluster = self.cluster()
         for account in gitea.BOT, gitea.OWNER:

@@ -4,7 +4,7 @@ import time
 
 import gitea
 import proxy
-from machine import append, run
+from machine import append, replace, run
 from repository import Push
 from story import Story, change_ids, printed_ids
 
@@ -58,7 +58,7 @@ class Review(Story):
         request = self.reviewed()
         self.github.account = gitea.BOT
         self.github.apply(self.repository.merge(request)).fails()
-        self.assert_comment(request, "Nothing was applied", "`ci-bot` wrote no plan", "start the manual run")
+        self.assert_comment(request, "only if `ci-bot` has written it", "start the manual run")
         self.assertEqual(cluster.members(), [0])
 
     def test_the_comment_is_for_an_older_commit(self) -> None:
@@ -66,7 +66,7 @@ class Review(Story):
         cluster.add_learner()
         request = self.repository.update(self.reviewed())
         self.github.apply(self.repository.merge(request)).fails()
-        self.assert_comment(request, f"no plan for the last commit, {request.commit}")
+        self.assert_comment(request, "no comment of a merged request shows its plan")
         self.assertEqual(cluster.members(), [0])
 
     def test_the_comment_arrives_just_after_the_merge(self) -> None:
@@ -90,7 +90,8 @@ class Review(Story):
         append(cluster.file, "# A remark.\n")
         self.github.apply(self.repository.push()).passes("Nothing left to do")
         cluster.add_learner()
-        self.github.apply(self.repository.push()).fails("is not the merge of a pull request", "start the manual run")
+        self.github.apply(self.repository.push()).fails("no comment of a merged request", "start the manual run")
+        self.github.apply(self.repository.push()).passes("it differs from its file")
         self.assertEqual(cluster.members(), [0])
 
     def test_the_merge_touches_a_cluster_that_the_comment_lacks(self) -> None:
@@ -104,11 +105,9 @@ class Review(Story):
         america.add_learner()
         self.repository.push()
         own = self.repository.merge(request)
-        # The run of a later push, which takes the merge over, must be as strict as its own.
-        for push in self.repository.push(), own:
-            self.github.apply(push).fails()
-            self.assert_comment(request, "no reviewed plan for `clusters/prod/us.yaml`")
-        self.assertEqual([europe.members(), america.members()], [[0], [0]])
+        self.github.apply(own).fails()
+        self.assert_comment(request, "`clusters/prod/us.yaml`: no comment of a merged request")
+        self.assertEqual([europe.members(), america.members()], [[0, 5], [0]])
 
     def test_an_old_merge_runs_after_its_revert(self) -> None:
         cluster = self.cluster()
@@ -116,17 +115,41 @@ class Review(Story):
         reverted = self.reviewed()
         old = self.repository.merge(reverted)
         cluster.remove_learner()
-        self.repository.merge(self.reviewed("revert"))
-        self.github.apply(old).passes("Nothing left to do", "The later pull request 2 is not applied yet")
-        self.assert_comment(reverted, "has not made the reviewed change", " state=finished ")
+        newer = self.repository.merge(self.reviewed("revert"))
+        self.github.apply(old).fails(f"The run of {newer.after} goes on")
+        self.github.apply(newer).passes("Nothing left to do")
+        self.assert_comment(reverted, " state=finished ")
         self.assertEqual(cluster.members(), [0])
 
-    def test_a_fork_fails_and_a_merge_queue_passes(self) -> None:
+    def test_a_fork_fails(self) -> None:
         self.cluster().add_learner()
         request = self.repository.open("fork")
         self.assertNotIn("etcdplan plan", self.github.plan(request, fork="stranger/clusters").fails("is not planned"))
-        self.github.check_in_merge_queue().passes("nothing to check")
         self.assertEqual(self.repository.comments(request), [])
+
+    def test_a_merge_queue_takes_only_what_was_shown(self) -> None:
+        cluster = self.cluster()
+        cluster.add_learner()
+        first = self.reviewed()
+        self.repository.switch_to_main()
+        replace(cluster.file, "extends:", "host: { vars: { rack: a } }\nextends:")
+        second = self.reviewed("label")
+        self.github.check_in_merge_queue(first).passes()
+        self.github.check_in_merge_queue(first, second).fails("pull request 2 has not shown", "exit-code=4")
+
+    def test_a_plan_that_does_more_needs_another_approval(self) -> None:
+        cluster = self.cluster()
+        append(cluster.file, "# A remark.\n")
+        request = self.reviewed()
+        self.repository.approve(request)
+        time.sleep(1)  # The forge's times are in whole seconds.
+        cluster.etcdctl("member", "add", "stray", "--learner", f"--peer-urls=http://{cluster.network}.16:2380")
+        for _ in "the job", "its re-run":
+            self.github.plan(request).fails("approve again")
+        _, notice = self.repository.comments(request)
+        self.assertIn("now does more", notice)
+        self.repository.approve(request)
+        self.github.plan(request).passes()
 
     def test_the_results_of_the_last_release(self) -> None:
         cluster = self.cluster()
@@ -134,7 +157,7 @@ class Review(Story):
         request = self.reviewed()
         push = self.repository.merge(request)
         review = self.repository.comment(request)
-        files = run("sh", "-c", "printf 'clusters/%s\\n' dev staging prod | git hash-object --stdin")[:12]
+        files = run("sh", "-c", "echo clusters | git hash-object --stdin")[:12]
         for state, members in ("applied", [0]), ("failed", [0, 5]):
             result = f"<!-- etcdplan:result files={files} state={state} run=1 -->\n> [!NOTE]\n> **The old result**\n"
             self.repository.edit_comment(request, f"{review}\n{result}")

@@ -6,22 +6,24 @@ from pathlib import Path
 
 import picture
 from machine import append, replace, run, wait_until
-from story import QUICK_LOGINS, Hook, Story, printed_ids
+from runners import ACTION, released_action
+from story import QUICK_LOGINS, Hook, Story
 
 
 class Merges(Story):
     def test_the_picture_of_a_replacement(self) -> None:
         replace(self.shared, QUICK_LOGINS, "")
+        self.delete_examples()
         staging, production = self.cluster("staging/eu", voters=3), self.cluster(voters=3)
-        append(staging.file, "# A remark.\n")
+        staging.replace_voter(2, 3)
         production.replace_voter(2, 3)
         request = self.reviewed()
         self.assert_comment(request, f"Planned for commit {request.commit} in [run ", "/actions/runs/")
         push = self.repository.merge(request)
-        self.github.apply(push).passes("changes=true", 'applied=["clusters/prod/eu.yaml"]')
+        self.github.apply(push).passes("changes=true", 'applied=["clusters/staging/eu.yaml","clusters/prod/eu.yaml"]')
         self.assertEqual(production.members(), [0, 1, 3])
-        self.github.apply(push).passes("has already been applied")
-        self.assert_comment(request, "Applied: `clusters/prod/eu.yaml`")
+        self.github.apply(push).passes("applied=[]")
+        self.assert_comment(request, "Applied: `clusters/staging/eu.yaml`, `clusters/prod/eu.yaml`")
         if os.environ["PICTURE"]:
             picture.draw(self.repository, request, os.environ["PICTURE"])
 
@@ -74,31 +76,63 @@ class Merges(Story):
         self.github.apply(push).passes()
         self.assertEqual(production.members(), [0, 5])
 
+        staging.remove_learner()
+        production.remove_learner()
+        request = self.reviewed("second")
+        push = self.repository.merge(request)
+        staging.apply_by_hand()
         staging.kill_member(2)
         self.github.apply(push).fails("exit-code=3")
-        self.assert_comment(request, "not seen down before the rollout: infra2`")
+        self.assert_comment(request, "not down before its last change: infra2")
+        self.assertEqual(production.members(), [0, 5])
+
+    def test_what_is_over_holds_nothing_back(self) -> None:
+        staging, production = self.cluster("staging/eu"), self.cluster()
+        staging.add_learner()
+        first = self.reviewed()
+        self.repository.merge(first)
+        staging.apply_by_hand()
+        self.repository.switch_to_main()
+        self.github.apply(self.repository.push()).passes()
+        self.assert_comment(first, "Nothing left to do")
+
+        staging.kill_member(5)
+        staging.remove_learner()
+        self.repository.merge(self.reviewed("called-off"))
+        staging.add_learner()
+        self.github.apply(self.repository.merge(self.reviewed("revert"))).passes()
+
+        staging.kill()
+        production.add_learner()
+        self.github.apply(self.repository.merge(self.reviewed("unrelated"))).passes()
+        self.assertEqual(production.members(), [0, 5])
 
     def test_a_renamed_file_does_not_drop_out_of_the_rollout(self) -> None:
         staging, production = self.cluster("staging/eu"), self.cluster()
         staging.add_learner()
         production.add_learner()
         push = self.repository.merge(self.reviewed())
+        append(staging.file, "# It has moved.\n")
         staging.file.rename(staging.file.with_name("west.yaml"))
-        self.repository.push()
-        self.github.apply(push).fails("no reviewed plan for `clusters/staging/west.yaml`")
+        renamed = self.repository.push()
+        self.github.apply(push).fails(f"The run of {renamed.after} goes on")
+        for push in renamed, self.repository.push():
+            self.github.apply(push).fails("`clusters/staging/west.yaml`: no comment of a merged request")
         self.assertEqual(production.members(), [0])
 
-    def test_a_change_that_is_withdrawn_from_staging_spares_production(self) -> None:
+    def test_an_old_run_leaves_a_reverted_cluster_to_the_newer_one(self) -> None:
         staging, production = self.cluster("staging/eu"), self.cluster()
         staging.add_learner()
         production.add_learner()
-        request = self.reviewed()
-        push = self.repository.merge(request)
+        push = self.repository.merge(self.reviewed())
         staging.remove_learner()
-        self.repository.push()
-        self.github.apply(push).fails("exit-code=4")
-        self.assert_comment(request, "the file no longer asks for it", "changes no later cluster")
-        self.assertEqual(production.members(), [0])
+        revert = self.reviewed("revert")
+        self.assert_comment(revert, "`clusters/prod/eu.yaml`: the next run also applies the change of #1")
+        newer = self.repository.merge(revert)
+        self.github.apply(push).fails("a newer commit has changed it", "exit-code=4")
+        self.assertEqual([staging.members(), production.members()], [[0], [0]])
+        self.github.apply(newer).passes()
+        self.assertEqual([staging.members(), production.members()], [[0], [0, 5]])
 
     def test_a_second_merge_during_an_apply(self) -> None:
         cluster = self.cluster(voters=3)
@@ -113,12 +147,9 @@ class Merges(Story):
         hook.end(0)
         job.passes()
 
-        # The second run has waited in its concurrency group. Its comment shows a cluster that was half changed.
-        self.github.apply(push).fails("1 to add, 0 to change, 0 to destroy", "start the manual run")
-        self.assertEqual(cluster.members(), [0, 1, 3])
-        ids = printed_ids(self.github.manual(files="clusters/prod/eu.yaml").passes())
-        self.github.manual(files="clusters/prod/eu.yaml", expect=ids).passes()
-        self.github.apply(push).passes()
+        # The second run has waited in its concurrency group. Its comment shows more than is left.
+        self.assert_comment(request, "includes the change of #1")
+        self.github.apply(push).passes("1 to add, 0 to change, 0 to destroy")
         self.assertEqual(cluster.members(), [0, 1, 3, 5])
 
     def test_the_queue_drops_a_run(self) -> None:
@@ -132,7 +163,7 @@ class Merges(Story):
         self.assertEqual([dev.members(), production.members()], [[0, 5], [0, 5]])
         self.assert_comment(dropped, "Applied: `clusters/dev/eu.yaml`")
 
-    def test_a_rerun_continues_a_dropped_merge_after_a_later_one(self) -> None:
+    def test_a_waiting_change_holds_a_later_merge_back(self) -> None:
         dev, production = self.cluster("dev/eu"), self.cluster()
         dev.add_learner()
         dropped = self.reviewed("dropped")
@@ -140,11 +171,14 @@ class Merges(Story):
         push = self.repository.push()
         # A learner that nobody has reviewed stops the rollout.
         dev.etcdctl("member", "add", "stray", "--learner", f"--peer-urls=http://{dev.network}.16:2380")
-        self.github.apply(push).fails("for pull request 1")
-        append(production.file, "# A remark.\n")
-        self.github.apply(self.repository.merge(self.reviewed())).passes()
-        dev.remove_learner()
-        dev.apply_by_hand()
+        self.github.apply(push).fails("has changed since the review")
+        production.add_learner()
+        later = self.reviewed()
+        self.assert_comment(later, "the rollout of #1 has not got past this cluster")
+        push = self.repository.merge(later)
+        self.github.apply(push).fails("Not started: `clusters/prod/eu.yaml`")
+        (stray,) = (it for it in dev.etcdctl("member", "list").splitlines() if "unstarted" in it)
+        dev.etcdctl("member", "remove", stray.split(",")[0])
         self.github.apply(push).passes()
         self.assert_comment(dropped, "Applied: `clusters/dev/eu.yaml`")
         self.assertEqual(dev.members(), [0, 5])
@@ -152,18 +186,42 @@ class Merges(Story):
     def test_each_environment_has_its_own_job(self) -> None:
         workflow = self.workflows / "apply.yml"
         job = workflow.read_text().split("  apply:\n")[1]
-        replace(workflow, "clusters/prod", "")
-        append(
-            workflow, "  prod:\n    needs: apply\n" + job.replace("clusters/dev", "").replace("clusters/staging", "")
-        )
+        replace(workflow, "files: clusters", "files: clusters/dev")
+        append(workflow, "  prod:\n    needs: apply\n" + job.replace("files: clusters", "files: clusters/prod"))
         dev, production = self.cluster("dev/eu"), self.cluster()
         dev.add_learner()
         production.add_learner()
         request = self.reviewed()
         self.github.apply(self.repository.merge(request)).passes()
         self.assert_comment(request, "Applied: `clusters/dev/eu.yaml`", "Applied: `clusters/prod/eu.yaml`")
-        self.assert_comment(request, "Skipped `clusters/prod/eu.yaml`")
+        self.assert_comment(request, "not among the files of this job: `clusters/prod/eu.yaml`")
         self.assertEqual([dev.members(), production.members()], [[0, 5], [0, 5]])
+
+    def test_the_last_release_begins_a_rollout(self) -> None:
+        dev, staging, production = self.cluster("dev/eu"), self.cluster("staging/eu", voters=3), self.cluster()
+        for workflow in "plan.yml", "apply.yml":
+            replace(
+                self.workflows / workflow, "files: clusters", 'files: "clusters/dev\\nclusters/staging\\nclusters/prod"'
+            )
+        hook = Hook(staging)
+        dev.add_learner()
+        staging.replace_voter(2, 3)
+        production.add_learner()
+        self.github.action = released_action("e5c277f0")
+        request = self.reviewed()
+        push = self.repository.merge(request)
+        hook.end(1)
+        self.github.apply(push).fails()
+        self.assert_comment(request, "**The rollout has failed**", " down= applied=1 ")
+
+        self.github.action = ACTION
+        hook.end(0)
+        (learner,) = (it for it in dev.etcdctl("member", "list").splitlines() if "infra5" in it)
+        dev.etcdctl("member", "remove", learner.split(",")[0])
+        self.github.apply(self.repository.push()).fails("its apply has failed in another run")
+        self.github.apply(push).passes("it differs from its file")
+        self.assertEqual([dev.members(), staging.members(), production.members()], [[0], [0, 1, 3], [0, 5]])
+        self.assertNotIn("Stopped", self.repository.comment(request))
 
     def test_a_cancel(self) -> None:
         staging, production = self.cluster("staging/eu", voters=3), self.cluster()

@@ -1,9 +1,9 @@
-"""Plays random sequences against the scripts in action/, with a stand-in forge and stand-in clusters.
+"""Plays random sequences against the scripts in action/, with real clusters and a stand-in forge.
 
 python3 -B tests/rollouts 1-300      these seeds
 python3 -B tests/rollouts 7 12
 
-ACTION names another folder with the scripts. A sequence that breaks an invariant prints its story.
+etcdplan and etcd must be on the PATH. ACTION names another folder with the scripts. A sequence that breaks an invariant prints its story.
 """
 
 import os
@@ -18,13 +18,16 @@ from sequence import Sequence
 
 def play(seed: int) -> Counter[str] | None:
     """Returns what has happened in a sequence that has passed."""
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         sequence = Sequence(seed, Path(folder))
         try:
             sequence.play()
         except AssertionError as error:
             print(sequence.last_log, *sequence.story, f"Seed {seed} has failed: {error}\n", sep="\n", flush=True)
             return None
+        finally:
+            for cluster in sequence.clusters.values():
+                cluster.kill()
         return sequence.seen
 
 
@@ -34,8 +37,8 @@ def main() -> int:
     if not seeds:
         print(__doc__, file=sys.stderr)
         return 64
-    # The scripts wait for their log about as long as they compute.
-    with Pool(2 * (os.cpu_count() or 1)) as pool:
+    # A sequence mostly waits for members that join.
+    with Pool(4 * (os.cpu_count() or 1)) as pool:
         passed = [seen for seen in pool.imap_unordered(play, seeds) if seen is not None]
     for kind, count in sorted(sum(passed, Counter[str]()).items()):
         print(f"{count:6} {kind}")

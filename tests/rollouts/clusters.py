@@ -1,130 +1,112 @@
-"""Stand-in clusters, and an etcdplan that plans and applies for them. A file has one value, which its cluster should have."""
+"""Real clusters of one voter. A file has one value, and its cluster should have the learner with that number."""
 
-import hashlib
 import json
-from dataclasses import dataclass, field
+import os
+import signal
+import subprocess
+import time
+import urllib.request
+from contextlib import suppress
 from enum import Enum
 from pathlib import Path
+from typing import Any
 
 ORDER = ["dev", "staging", "prod"]
-MEMBERS = ["a", "b", "c"]
+HERE = Path(__file__).resolve().parent
 
 
 class Fault(Enum):
     """What each change does to a cluster until it is repaired."""
 
     STEP_FAILS = "a step fails"
-    ALARM = "an alarm stops all writes"
-    MEMBER_DIES = "a member dies"
+    ALARM = "an alarm is raised"
 
 
-@dataclass
 class Cluster:
-    name: str
-    value: int = 0
-    is_reachable: bool = True
-    has_alarm: bool = False
-    down: set[str] = field(default_factory=set)
-    fault: Fault | None = None
+    def __init__(self, name: str, network: str, folder: Path) -> None:
+        self.name, self.network, self.folder = name, network, folder
+        self.is_reachable = False
+        folder.mkdir(parents=True)
+
+    def file(self, value: int) -> str:
+        member = json.dumps([str(HERE / "member"), str(self.folder)])[:-1]
+        members = [self.entry(0, "voter")] + [self.entry(value, "learner")] * (value > 0)
+        return (
+            f"# {value}\napiVersion: etcdplan/v1\ncluster: {{ name: {self.name} }}\n"
+            f"driver: {{ kind: exec, exec: {{ start: {member}, start], stop: ['true'] }} }}\n"
+            f"members:\n{''.join(members)}"
+        )
+
+    def entry(self, number: int, role: str) -> str:
+        url = f"http://{self.network}.{10 + number}"
+        return f'  - {{ name: m{number}, role: {role}, peerURLs: ["{url}:2380"], clientURLs: ["{url}:2379"] }}\n'
+
+    def start(self) -> None:
+        """Starts the voter."""
+        url = f"http://{self.network}.10"
+        settings = {"NAME": "m0", "INITIAL_CLUSTER": f"m0={url}:2380"}
+        settings |= dict.fromkeys(["LISTEN_PEER_URLS", "INITIAL_ADVERTISE_PEER_URLS"], f"{url}:2380")
+        settings |= dict.fromkeys(["LISTEN_CLIENT_URLS", "ADVERTISE_CLIENT_URLS"], f"{url}:2379")
+        variables = os.environ | {f"ETCD_{name}": value for name, value in settings.items()}
+        subprocess.run([HERE / "member", self.folder, "launch"], env=variables, check=True)
+        deadline = time.monotonic() + 60
+        while not self.serves():
+            assert time.monotonic() < deadline, f"{self.name} does not start"
+            time.sleep(0.05)
+        self.is_reachable = True
+
+    def serves(self) -> bool:
+        with suppress(OSError):
+            return bool(self.call("maintenance/status", {}).get("leader"))
+        return False
+
+    def call(self, path: str, body: object) -> Any:
+        url = f"http://{self.network}.10:2379/v3/{path}"
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+            url, json.dumps(body).encode()
+        ) as answer:
+            return json.load(answer)
+
+    def learners(self) -> list[Any]:
+        return [it for it in self.call("cluster/member/list", {})["members"] if it.get("isLearner")]
+
+    def value(self) -> int:
+        """It is negative for a learner that has not started."""
+        for learner in self.learners():
+            number = int(learner["peerURLs"][0].removesuffix(":2380").rsplit(".", 1)[1]) - 10
+            return number if learner.get("name") else -number
+        return 0
+
+    def is_sick(self) -> bool:
+        return (self.folder / "sick").exists()
+
+    def set_fault(self, fault: Fault) -> None:
+        (self.folder / fault.name).write_text(f"{self.network}.10")
+
+    def drift(self) -> None:
+        for learner in self.learners():
+            self.call("cluster/member/remove", {"ID": learner["ID"]})
 
     def repair(self) -> None:
-        """The learner c stays down."""
-        self.is_reachable, self.has_alarm, self.fault = True, False, None
-        self.down -= {"b"}
-
-    def change_id(self, wanted: int) -> str | None:
-        """A refused plan has none."""
-        if self.has_alarm and wanted != self.value:
-            return None
-        return hashlib.sha256(f"{self.name} {self.value} {wanted}".encode()).hexdigest()[:32]
-
-    def members(self) -> list[dict[str, object]]:
-        return [
-            {
-                "id": f"{ORDER.index(self.name)}{name}",
-                "name": name,
-                "peerURLs": [f"http://{name}.{self.name}:2380"],
-                "health": "dead" if name in self.down else "healthy",
-            }
-            for name in MEMBERS
-        ]
-
-    def apply(self, wanted: int, expected: str) -> tuple[str, int]:
-        """Returns the outcome and the exit code."""
+        for fault in Fault:
+            (self.folder / fault.name).unlink(missing_ok=True)
         if not self.is_reachable:
-            return "failed", 1
-        if wanted == self.value:
-            return "unchanged", 3 if self.has_alarm or self.down else 0
-        if self.has_alarm:
-            return "refused", 3
-        if expected != self.change_id(wanted):
-            return "stale", 4
-        if self.fault == Fault.STEP_FAILS:
-            return "stopped", 5
-        self.value = wanted
-        if self.fault == Fault.ALARM:
-            self.has_alarm = True
-            return "fellShort", 3
-        if self.fault == Fault.MEMBER_DIES:
-            self.down.add("b")
-        return "applied", 0
+            self.start()
+        for alarm in self.call("maintenance/alarm", {}).get("alarms", []):
+            self.call("maintenance/alarm", alarm | {"action": "DEACTIVATE"})
+        (self.folder / "sick").unlink(missing_ok=True)
+
+    def kill(self, pattern: str = "*") -> None:
+        self.is_reachable = False
+        for file in self.folder.glob(f"{pattern}.pid"):
+            with suppress(ProcessLookupError):
+                os.kill(int(file.read_text()), signal.SIGKILL)
+            file.unlink()
 
 
 def file_of(name: str) -> str:
     return f"clusters/{name}.yaml"
 
 
-def wanted_value(checkout: Path, name: str) -> int:
-    return int((checkout / file_of(name)).read_text().split()[0])
-
-
-def option(arguments: list[str], name: str) -> list[str]:
-    """The values of `NAME=VALUE`."""
-    return [argument.removeprefix(f"{name}=") for argument in arguments if argument.startswith(f"{name}=")]
-
-
-def plan(clusters: dict[str, Cluster], checkout: Path, arguments: list[str]) -> int:
-    changed = Path(arguments[arguments.index("--changed") + 1]).read_text().split("\0")
-    markers, plans, code = [], [], 0
-    for file in (file for file in option(arguments, "--file") if file in changed):
-        cluster = clusters[Path(file).stem]
-        wanted = wanted_value(checkout, cluster.name)
-        change = cluster.change_id(wanted) if cluster.is_reachable else None
-        markers.append(f"<!-- etcdplan:v1 file={file.replace('/', '%2F')} {f'change={change} ' if change else ''}-->\n")
-        code = code if change else 3
-        if cluster.is_reachable:
-            summary, base = {"steps": int(wanted != cluster.value)}, {"members": cluster.members()}
-            document = {"source": {"file": file}, "applyable": bool(change), "summary": summary, "base": base}
-            plans.append(json.dumps(document) + "\n")
-    Path(option(arguments, "markdown")[0]).write_text("".join(markers) + ("### The plans\n" if markers else ""))
-    Path(option(arguments, "json")[0]).write_text("".join(plans))
-    return code
-
-
-def plan_one(clusters: dict[str, Cluster], checkout: Path, arguments: list[str]) -> tuple[int, str]:
-    cluster = clusters[Path(option(arguments, "--file")[0]).stem]
-    summary = {"steps": int(wanted_value(checkout, cluster.name) != cluster.value)}
-    return (0, json.dumps({"applyable": True, "summary": summary})) if cluster.is_reachable else (1, "")
-
-
-def result(cluster: Cluster, change: str | None, expected: str, outcome: str, code: int) -> str:
-    """The fields of `apply --format json` that the scripts read."""
-    health = {
-        "takesWrites": not cluster.has_alarm,
-        "alarms": ["NOSPACE"] * cluster.has_alarm,
-        "members": cluster.members(),
-    }
-    steps = [{"title": "restart a"}]
-    return json.dumps(
-        {
-            "outcome": outcome,
-            "exitCode": code,
-            "reason": None if outcome in ("applied", "unchanged") else f"the outcome is {outcome}",
-            "changeID": change,
-            "expectedID": expected,
-            "stepsDone": steps if outcome in ("applied", "fellShort") else [],
-            "stepsLeft": steps if outcome in ("stopped", "stale") else [],
-            "findings": [],
-            "cluster": health if cluster.is_reachable else None,
-        }
-    )
+def value_in(text: str) -> int:
+    return int(text.split()[1])

@@ -1,57 +1,64 @@
-"""What must hold in every sequence. It is judged by the state of the stand-ins, and never by the scripts' markers."""
+"""The five invariants of docs/ci.md. They are judged by the real clusters, and never by the comments' markers."""
 
-from collections import defaultdict
-
-from clusters import ORDER, Cluster
-from forge import Request
+from clusters import ORDER, Cluster, value_in
+from forge import Forge, Merge
 from jobs import Job
 
 
 class Invariants:
-    def __init__(self, clusters: dict[str, Cluster]) -> None:
-        self.clusters = clusters
-        # By the number of a request: the clusters that have had its change, those that have matched a later file, and
-        # those of both kinds that were well when last asked.
-        self.changed: dict[int, set[str]] = defaultdict(set)
-        self.complete: dict[int, set[str]] = defaultdict(set)
-        self.well: dict[int, set[str]] = defaultdict(set)
-        self.down_before: dict[tuple[int, str], set[str]] = {}
+    def __init__(self, clusters: dict[str, Cluster], forge: Forge) -> None:
+        self.clusters, self.forge = clusters, forge
+        # The value of each cluster when it was last seen.
+        self.values = dict.fromkeys(ORDER, 0)
+        # The clusters for which main asks for a reviewed change that they have not had, and those that have had an apply
+        # since their file was last touched.
+        self.waiting: set[str] = set()
+        self.used_up: set[str] = set()
 
-    def before_apply(self, request: Request, job: Job) -> None:
+    def wanted(self, name: str) -> int:
+        return value_in(self.forge.files[name])
+
+    def look(self) -> None:
+        self.values |= {name: it.value() for name, it in self.clusters.items() if it.is_reachable}
+        self.waiting = {name for name in self.waiting if self.values[name] != self.wanted(name)}
+
+    def on_merge(self, merge: Merge, before: dict[str, str]) -> None:
+        for name in merge.touched:
+            self.used_up.discard(name)
+            if merge.shown.get(name) == (self.values[name], self.wanted(name)):
+                self.waiting.add(name)
+            elif value_in(before[name]) != self.wanted(name):
+                self.waiting.discard(name)
+        self.look()
+
+    def after_job(self, merge: Merge, job: Job, is_green: bool) -> list[str]:
+        """Returns the clusters that the job has changed."""
+        before = dict(self.values)
+        self.look()
+        changed = [name for name in ORDER if self.has_begun(name) or self.values[name] != before[name]]
+        for name in changed:
+            wanted, last = value_in(merge.files[name]), self.forge.last_touch(name)
+            assert name in job.clusters and wanted == self.wanted(name), f"Current: main has altered {name}"
+            start, end = last.shown.get(name, (wanted, None))
+            assert end == wanted != start, f"Reviewed: no comment has shown this change of {name}"
+            assert name not in self.used_up, f"Once: the review of {name} is used a second time"
+            for earlier in ORDER[: ORDER.index(name)]:
+                is_done = earlier not in self.waiting and not self.clusters[earlier].is_sick()
+                assert is_done, f"In order: {name} is changed before {earlier} is done"
+            if self.values[name] == wanted:
+                self.used_up.add(name)
         for name in job.clusters:
-            self.down_before.setdefault((request.number, name), set(self.clusters[name].down))
+            is_left = name in self.waiting and self.forge.last_touch(name).position <= merge.position
+            assert not (is_green and is_left), f"Honest: the job is green, and {name} still waits"
+        return changed
 
-    def on_change(self, request: Request, name: str, change: str) -> None:
-        """A later review that shows the change again has a rollout of its own, with its own earlier clusters."""
-        assert request.merge and change in request.merge.shown, (
-            f"{name} gets a change that no comment of request {request.number} showed before the merge"
-        )
-        passed = self.well[request.number] & self.changed[request.number]
-        for earlier in ORDER[: ORDER.index(name)]:
-            assert earlier not in request.merge.touched or earlier in passed, (
-                f"{name} gets the change of request {request.number}, which {earlier} has not passed"
-            )
+    def has_begun(self, name: str) -> bool:
+        file = self.clusters[name].folder / "begun"
+        has_begun = file.exists()
+        file.unlink(missing_ok=True)
+        return has_begun
 
-    def after_apply(self, request: Request, name: str, wanted: int) -> None:
-        cluster, number = self.clusters[name], request.number
-        assert request.merge
-        if cluster.is_reachable and cluster.value == int(request.merge.files[name].split()[0]):
-            self.changed[number].add(name)
-        if cluster.is_reachable and cluster.value == wanted:
-            self.complete[number].add(name)
-        serves = cluster.is_reachable and not cluster.has_alarm and cluster.down <= self.down_before[number, name]
-        if serves and name in self.complete[number]:
-            self.well[number].add(name)
-        else:
-            self.well[number].discard(name)
-
-    def on_green(self, request: Request, job: Job) -> None:
-        assert request.merge
-        undone = set(request.merge.touched) & set(job.clusters) - self.well[request.number]
-        assert not undone, f"a job of request {request.number} is green, although {sorted(undone)} are not done"
-
-    def at_end(self, request: Request) -> None:
-        """For a request without a late plan: neither a mark nor an emoji has revoked its review."""
-        assert request.merge
-        reviews = "".join(comment.body for comment in request.comments if f" commit={request.commit} " in comment.body)
-        assert all(change in reviews for change in request.merge.shown), f"request {request.number} has lost its review"
+    def after_manual_run(self, name: str) -> None:
+        if self.has_begun(name):
+            self.used_up.add(name)
+        self.look()

@@ -1,4 +1,4 @@
-"""Runs the real scripts as a job of a forge, and hands each of their calls to the test."""
+"""Runs the real scripts as a job of a forge, and hands each of their calls of the forge to the test."""
 
 import json
 import os
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from clusters import file_of
-from forge import Request
+from forge import Merge, Request
 
 HERE = Path(__file__).resolve().parent
 ACTION = Path(os.environ.get("ACTION", HERE.parents[1] / "action")).resolve()
@@ -35,7 +35,7 @@ class Call:
         """The method and the path of a call of gh or curl."""
         words = self.arguments
         methods = [words[index + 1] for index, word in enumerate(words) if word in ("--method", "--request")]
-        (path,) = (word for word in words if word == "user" or word.startswith(("repos/", "https://")))
+        (path,) = (word for word in words if word in ("user", "graphql") or word.startswith(("repos/", "https://")))
         return (methods or ["GET"])[0], path
 
 
@@ -43,7 +43,7 @@ class RunnerLost(Exception):
     """Raised by an answer, to kill the job."""
 
 
-# Returns the exit code and the output of a call.
+# Returns the exit code of a call, and its output or its error.
 Answer = Callable[[Call], tuple[int, str]]
 
 
@@ -51,19 +51,23 @@ class Runner:
     def __init__(self, folder: Path, origin: Path, is_gitlab: bool) -> None:
         self.folder, self.checkout, self.is_gitlab = folder, folder / "checkout", is_gitlab
         (folder / "bin").mkdir(parents=True)
-        for program in "gh", "curl", "etcdplan":
+        for program in "gh", "curl":
             (folder / "bin" / program).symlink_to(HERE / "stand_in")
         subprocess.run(
             ["git", "clone", "--quiet", "--shared", "--template=", "--branch=main", origin, self.checkout], check=True
         )
 
-    def run(
-        self, command: str, job: Job, request: Request, commit: str, run_id: int, answer: Answer
-    ) -> tuple[bool, str]:
+    def plan(self, job: Job, request: Request, commit: str, answer: Answer) -> tuple[bool, str]:
+        return self.run("plan", job, commit, self.variables(request, commit, 1), answer)
+
+    def apply(self, job: Job, merge: Merge, answer: Answer) -> tuple[bool, str]:
+        return self.run("apply", job, merge.commit, self.variables(merge, merge.commit, 100 + merge.position), answer)
+
+    def run(self, command: str, job: Job, commit: str, event: dict[str, str], answer: Answer) -> tuple[bool, str]:
         """Returns whether the job is green, and its log."""
         subprocess.run(["git", "checkout", "--quiet", "--detach", commit], cwd=self.checkout, check=True)
         with socket.create_server(("127.0.0.1", 0)) as server, (self.folder / "log").open("w+") as log:
-            variables = self.variables(command, request, commit, run_id) | {
+            variables = event | {
                 "PATH": f"{self.folder}/bin:{os.environ['PATH']}",
                 "HOME": str(self.folder),
                 "TMPDIR": str(self.folder),
@@ -86,15 +90,20 @@ class Runner:
             log.seek(0)
             return is_green, log.read()
 
-    def variables(self, command: str, request: Request, commit: str, run_id: int) -> dict[str, str]:
-        before = request.merge.before if command == "apply" and request.merge else ""
-        if self.is_gitlab:
-            of_request = {
-                "CI_MERGE_REQUEST_IID": str(request.number),
-                "CI_MERGE_REQUEST_SOURCE_BRANCH_SHA": request.commit,
+    def variables(self, cause: Request | Merge, commit: str, run_id: int) -> dict[str, str]:
+        if isinstance(cause, Merge):
+            event: object = {"before": cause.before}
+            ref, for_gitlab = "refs/heads/main", {"CI_COMMIT_BRANCH": "main", "CI_COMMIT_BEFORE_SHA": cause.before}
+        else:
+            event = {"pull_request": {"number": cause.number, "head": {"sha": cause.commit}, "base": {"ref": "main"}}}
+            ref = f"refs/pull/{cause.number}/merge"
+            for_gitlab = {
+                "CI_MERGE_REQUEST_IID": str(cause.number),
+                "CI_MERGE_REQUEST_SOURCE_BRANCH_SHA": cause.commit,
                 "CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "main",
             }
-            return ({"CI_COMMIT_BRANCH": "main", "CI_COMMIT_BEFORE_SHA": before} if before else of_request) | {
+        if self.is_gitlab:
+            return for_gitlab | {
                 "GITLAB_CI": "true",
                 "CI_API_V4_URL": "https://forge.invalid/api/v4",
                 "CI_PROJECT_ID": "1",
@@ -102,15 +111,14 @@ class Runner:
                 "CI_JOB_URL": "https://forge.invalid/job",
                 "CI_COMMIT_SHA": commit,
             }
-        pull = {"number": request.number, "head": {"sha": request.commit}, "base": {"ref": "main"}}
-        (self.folder / "event").write_text(json.dumps({"before": before} if before else {"pull_request": pull}))
+        (self.folder / "event").write_text(json.dumps(event))
         return {
             "GITHUB_ACTIONS": "true",
             "GITHUB_SERVER_URL": "https://forge.invalid",
             "GITHUB_REPOSITORY": "owner/clusters",
             "GITHUB_RUN_ID": str(run_id),
             "GITHUB_SHA": commit,
-            "GITHUB_REF": "refs/heads/main" if before else f"refs/pull/{request.number}/merge",
+            "GITHUB_REF": ref,
             "GITHUB_WORKSPACE": str(self.checkout),
             "GITHUB_EVENT_PATH": str(self.folder / "event"),
             "GITHUB_OUTPUT": os.devnull,

@@ -1,15 +1,15 @@
 """One random sequence of requests, merges, failures and re-runs."""
 
 import json
+import subprocess
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-import clusters
-from clusters import ORDER, Cluster, Fault
-from forge import Files, Forge, Request
+from clusters import ORDER, Cluster, Fault, value_in
+from forge import Files, Forge, Merge, Request
 from invariants import Invariants
 from jobs import Call, Job, Runner, RunnerLost
 
@@ -21,53 +21,61 @@ LAYOUTS = {
     "a job for production": ([Job("", ALL)], [Job("", EARLY), Job("", LATE)]),
     "named pairs": ([Job("early", EARLY), Job("prod", LATE)], [Job("early", EARLY), Job("prod", LATE)]),
 }
+MISHAPS = ["the runner is lost", "a call fails once", "no comment can be written"]
 
 
 @dataclass
 class Run:
-    """The run of the workflow that applies, for the push of one merge."""
+    """The run of the workflow that applies, for one push."""
 
-    request: Request
+    merge: Merge
     green_jobs: int = 0
 
 
 class Sequence:
     def __init__(self, seed: int, folder: Path) -> None:
-        self.random = Random(seed)
+        self.random, self.folder = Random(seed), folder
         layout = list(LAYOUTS)[seed % len(LAYOUTS)]
         self.plan_jobs, self.apply_jobs = LAYOUTS[layout]
         self.is_gitlab = self.chance(0.3)
         self.story = [f"{layout}, on {'GitLab' if self.is_gitlab else 'GitHub'}"]
         self.last_log = ""
         self.seen: Counter[str] = Counter()
-        self.forge = Forge(folder / "origin")
+        networks = [f"127.{100 + seed % 150}.{index}" for index in range(len(ORDER))]
+        self.clusters = {name: Cluster(name, it, folder / name) for name, it in zip(ORDER, networks, strict=True)}
+        self.forge = Forge(folder / "origin", {name: it.file(0) for name, it in self.clusters.items()})
         self.runners = {name: Runner(folder / name, self.forge.folder, self.is_gitlab) for name in ("plan", "apply")}
-        self.clusters = {name: Cluster(name, down={"c"} if self.chance(0.2) else set()) for name in ORDER}
-        self.invariants = Invariants(self.clusters)
+        self.invariants = Invariants(self.clusters, self.forge)
         self.history: list[Files] = []
         self.runs: list[Run] = []
-        self.planned_late: set[int] = set()
 
     def play(self) -> None:
+        for cluster in self.clusters.values():
+            cluster.start()
         if self.chance(0.7):
             self.break_cluster()
-        events = {self.change: 4, self.rerun: 3, self.repair: 2, self.break_cluster: 1, self.apply_manually: 0.5}
+        events = {self.change: 4, self.rerun: 2, self.repair: 1.5, self.break_cluster: 1, self.drift: 1}
+        events |= {self.push: 1, self.apply_manually: 0.5}
         self.change()
-        for event in self.random.choices(list(events), list(events.values()), k=5):
+        for event in self.random.choices(list(events), list(events.values()), k=4):
             event()
-
-        # There is a way out: after the repairs and the manual runs, a re-run passes.
-        self.repair()
-        for name in ORDER:
-            self.apply_manually(name)
-        run = self.random.choice(self.runs)
-        self.start(run, is_calm=True)
-        assert run.green_jobs == len(self.apply_jobs), (
-            "a re-run fails although all clusters are well and match their files"
-        )
+        self.follow_the_way_on()
         for request in self.forge.requests:
-            if request.merge and request.number not in self.planned_late:
-                self.invariants.at_end(request)
+            reviews = [it.body.split(" ")[2] for it in request.comments if "etcdplan:review " in it.body]
+            assert len(reviews) == len(set(reviews)), f"request {request.number} has a comment twice"
+
+    def follow_the_way_on(self) -> None:
+        """Does what each red result of the newest run says."""
+        self.repair()
+        run = self.runs[-1]
+        run.green_jobs = 0
+        for _ in range(2 * len(ORDER) + 1):
+            self.start(run, is_calm=True)
+            if run.green_jobs == len(self.apply_jobs):
+                return
+            if "start the manual run for that file" in self.last_log:
+                self.apply_manually(self.last_log.split("**Stopped at** `clusters/")[1].split(".")[0])
+        raise AssertionError("Honest: the printed way on does not lead to a green run")
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
@@ -79,45 +87,63 @@ class Sequence:
     def break_cluster(self) -> None:
         cluster = self.clusters[self.random.choice(["dev", "staging", "staging", "prod"])]
         if self.chance(0.15):
-            cluster.is_reachable = False
+            cluster.kill("m0")
             self.tell("a cluster cannot be reached:", cluster.name)
         else:
-            cluster.fault = self.random.choice(list(Fault))
-            self.tell(f"from now on, {cluster.fault.value} in", cluster.name)
+            fault = self.random.choice(list(Fault))
+            cluster.set_fault(fault)
+            self.tell(f"from now on, {fault.value} in", cluster.name)
 
     def repair(self) -> None:
         self.tell("all clusters are repaired")
         for cluster in self.clusters.values():
             cluster.repair()
 
+    def drift(self) -> None:
+        cluster = self.clusters[self.random.choice(ORDER)]
+        if cluster.is_reachable:
+            self.tell("a learner is removed by hand from", cluster.name)
+            cluster.drift()
+            self.invariants.look()
+
     def apply_manually(self, name: str | None = None) -> None:
         name = name or self.random.choice(ORDER)
         self.tell("a manual run applies", name)
-        self.clusters[name].value = int(self.forge.files[name].split()[0])
+        self.clusters[name].repair()
+        (self.folder / "manual.yaml").write_text(self.forge.files[name])
+        command = ["env", f"HOME={self.folder}", "etcdplan", "apply", "--yes", "--file=manual.yaml"]
+        ended = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
+        assert ended.returncode == 0, f"the manual run fails:\n{ended.stdout}{ended.stderr}"
+        self.invariants.after_manual_run(name)
 
     def change(self) -> None:
         """One request, or two that are reviewed before either is merged."""
-        requests = [self.open() for _ in range(2 if self.chance(0.15) else 1)]
-        for request in requests:
-            if self.chance(0.12):
+        for request in [self.open() for _ in range(2 if self.chance(0.15) else 1)]:
+            if self.chance(0.1):
                 self.plan_late(request)
             else:
                 self.start_or_drop(self.merge(request))
 
-    def open(self) -> Request:
+    def push(self) -> None:
+        self.start_or_drop(self.merge(self.forge.open(self.edits("a direct push")), is_direct=True))
+
+    def edits(self, who: str) -> Files:
         files, number = self.forge.files, len(self.forge.requests) + 1
-        if self.history and self.chance(0.2):
-            kind, edits = "a request reverts the last merge:", self.history[-1]
+        if self.history and self.chance(0.15):
+            kind, edits = "reverts the last merge:", self.history[-1]
         elif self.history and self.chance(0.2):
-            kind, edits = "a request reverts one file:", dict([self.random.choice(list(self.history[-1].items()))])
-        elif self.history and self.chance(0.35):
+            kind, edits = "reverts one file:", dict([self.random.choice(list(self.history[-1].items()))])
+        elif self.history and self.chance(0.5):
             name = self.random.choice(ORDER)
-            kind, edits = "a request adds a remark:", {name: f"{files[name]}# {number}\n"}
+            kind, edits = "adds a remark:", {name: f"{files[name]}# {number}\n"}
         else:
-            names = self.random.choice([ALL, ALL, ALL[1:], ALL[1:], EARLY, LATE])
-            kind, edits = "a request changes", dict.fromkeys(names, f"{number}\n")
-        request = self.forge.open(edits)
-        self.tell(kind, f"{edits}, number {number}")
+            names = self.random.choice([ALL, ALL[1:], ALL[1:], ALL[1:], EARLY, LATE])
+            kind, edits = "changes", {name: self.clusters[name].file(number) for name in names}
+        self.tell(f"{who} {kind}", f"{ {name: value_in(text) for name, text in edits.items()} }, number {number}")
+        return edits
+
+    def open(self) -> Request:
+        request = self.forge.open(self.edits("a request"))
         for job in self.plan_jobs:
             if self.chance(0.05):
                 self.tell("a plan is cancelled:", job.name)
@@ -129,37 +155,50 @@ class Sequence:
         return request
 
     def plan(self, request: Request, job: Job, before_write: Callable[[], None] = lambda: None) -> None:
-        runner = self.runners["plan"]
+        answer_is_lost = self.chance(0.1)
 
         def answer(call: Call) -> tuple[int, str]:
-            if call.program == "etcdplan":
-                return clusters.plan(self.clusters, runner.checkout, call.arguments), ""
+            nonlocal answer_is_lost
             if call.input:
                 before_write()
-            return 0, json.dumps(self.forge.answer(*call.api(), call.input)[0])
+            output = self.forge.answer(*call.api(), call.input)
+            if call.input and answer_is_lost:
+                self.tell("the forge takes a comment, and answers with 502")
+                answer_is_lost = False
+                return 1, "HTTP 502"
+            return 0, json.dumps(output)
 
-        _, self.last_log = runner.run("plan", job, request, self.forge.trial_merge(request), 1, answer)
+        reached = (name for name in job.clusters if name in request.edits and self.clusters[name].is_reachable)
+        reached = (name for name in reached if not self.clusters[name].is_sick())
+        shown = {name: (self.invariants.values[name], value_in(request.edits[name])) for name in reached}
+        _, self.last_log = self.runners["plan"].plan(job, request, self.forge.trial_merge(request), answer)
+        if not request.merge:
+            request.shown |= shown
 
     def plan_late(self, request: Request) -> None:
-        """A job plans again, for clusters that have changed meanwhile. The merge comes just before its comment."""
+        """A job plans again, and the merge comes just before its comment. That voids the review."""
         self.tell("a plan is written after the merge of", request.number)
-        self.planned_late.add(request.number)
-        self.clusters[self.random.choice(ORDER)].value = -request.number
-        runs: list[Run] = []
-        self.plan(
-            request, self.random.choice(self.plan_jobs), lambda: runs.extend([] if runs else [self.merge(request)])
-        )
+        job, runs = self.random.choice(self.plan_jobs), list[Run]()
+
+        def merge() -> None:
+            if not runs:
+                request.shown = {name: it for name, it in request.shown.items() if name not in job.clusters}
+                runs.append(self.merge(request))
+
+        self.plan(request, job, merge)
         self.start_or_drop(runs[0] if runs else self.merge(request))
 
-    def merge(self, request: Request) -> Run:
-        self.history.append({name: self.forge.files[name] for name in request.edits})
-        self.forge.merge(request, squashes=self.chance(0.5))
+    def merge(self, request: Request, is_direct: bool = False) -> Run:
+        before = dict(self.forge.files)
+        self.history.append({name: before[name] for name in request.edits})
+        merge = self.forge.merge(request, squashes=is_direct or self.chance(0.5), is_direct=is_direct)
+        self.invariants.on_merge(merge, before)
         self.tell("merged:", request.number)
         if self.is_gitlab and self.chance(0.5):
             self.tell("an emoji changes the time of the comments")
             for comment in request.comments:
                 comment.updated_at = self.forge.now()
-        self.runs.append(Run(request))
+        self.runs.append(Run(merge))
         return self.runs[-1]
 
     def start_or_drop(self, run: Run) -> None:
@@ -173,7 +212,7 @@ class Sequence:
         run = self.random.choice(unfinished or self.runs)
         if not unfinished or self.chance(0.3):
             run.green_jobs = 0
-        self.tell("a re-run, from job", f"{run.green_jobs + 1} of request {run.request.number}")
+        self.tell("a re-run, from job", f"{run.green_jobs + 1} of push {run.merge.position}")
         self.start(run)
 
     def start(self, run: Run, is_calm: bool = False) -> None:
@@ -182,54 +221,27 @@ class Sequence:
             if run.green_jobs and not is_calm and self.chance(0.25):
                 self.tell("the next job is rejected")
                 return
-            mishap = None if is_calm or self.chance(0.85) else self.random.randrange(2, 16)
-            is_green = self.apply(run.request, job, mishap)
-            self.tell(
-                "a job passes:" if is_green else "a job fails:", f"{job.clusters} of request {run.request.number}"
-            )
+            is_green = self.apply(run.merge, job, None if is_calm or self.chance(0.8) else self.random.choice(MISHAPS))
+            self.tell("a job passes:" if is_green else "a job fails:", f"{job.clusters} of push {run.merge.position}")
+            for name in self.invariants.after_job(run.merge, job, is_green):
+                is_own = self.forge.last_touch(name) is run.merge
+                self.tell("  it has changed" if is_own else "  for an earlier merge, it has changed", name)
             if not is_green:
                 return
-            self.invariants.on_green(run.request, job)
             run.green_jobs += 1
 
-    def apply(self, own: Request, job: Job, mishap: int | None) -> bool:
-        """At the call with the number `mishap`, the API fails or the runner is lost."""
-        runner, calls, at_hand = self.runners["apply"], 0, own
+    def apply(self, merge: Merge, job: Job, mishap: str | None) -> bool:
+        calls, unlucky = 0, self.random.randrange(2, 9)
 
         def answer(call: Call) -> tuple[int, str]:
-            nonlocal calls, at_hand
+            nonlocal calls
             calls += 1
-            if calls == mishap and call.program != "etcdplan" and self.chance(0.5):
-                self.tell("a call of the API fails")
-                return 1, ""
-            if calls == mishap:
-                self.tell("the runner is lost")
-                raise RunnerLost
-            if call.program != "etcdplan":
-                output, request = self.forge.answer(*call.api(), call.input)
-                at_hand = request or at_hand
-                return 0, json.dumps(output)
-            if call.arguments[0] == "plan" and "--changed" not in call.arguments:
-                return clusters.plan_one(self.clusters, runner.checkout, call.arguments)
-            if call.arguments[0] == "plan":
-                return clusters.plan(self.clusters, runner.checkout, call.arguments), ""
-            return self.apply_to_cluster(call.arguments, job, at_hand, is_caught_up=at_hand is not own)
+            if mishap and (bool(call.input) if mishap == MISHAPS[2] else calls == unlucky):
+                self.tell(mishap)
+                if mishap == MISHAPS[0]:
+                    raise RunnerLost
+                return 1, "HTTP 403" if mishap == MISHAPS[2] else "HTTP 502"
+            return 0, json.dumps(self.forge.answer(*call.api(), call.input))
 
-        assert own.merge
-        is_green, self.last_log = runner.run("apply", job, own, own.merge.commit, 100 + own.number, answer)
+        is_green, self.last_log = self.runners["apply"].apply(job, merge, answer)
         return is_green
-
-    def apply_to_cluster(self, arguments: list[str], job: Job, request: Request, is_caught_up: bool) -> tuple[int, str]:
-        """`request` is the one whose comments the job has used last."""
-        (file,), (expected,) = clusters.option(arguments, "--file"), clusters.option(arguments, "--expect")
-        cluster = self.clusters[Path(file).stem]
-        wanted = clusters.wanted_value(self.runners["apply"].checkout, cluster.name)
-        change = cluster.change_id(wanted)
-        self.invariants.before_apply(request, job)
-        outcome, code = cluster.apply(wanted, expected)
-        self.tell(f"  the outcome is {outcome} in", f"{cluster.name}, for request {request.number}")
-        if outcome in ("applied", "fellShort", "stopped"):
-            self.seen["a change is caught up"] += is_caught_up
-            self.invariants.on_change(request, cluster.name, expected)
-        self.invariants.after_apply(request, cluster.name, wanted)
-        return code, clusters.result(cluster, change, expected, outcome, code)

@@ -14,6 +14,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::etcd::lock::key_unavailable;
 use crate::evidence::intent::{Intent, Restarted};
+use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::Scope;
 use crate::plan::purpose::Purpose;
 use crate::topology::Hook;
@@ -25,6 +26,8 @@ pub(super) struct RecordState {
     /// The interrupted changes of which this plan is the rest.
     continued: Vec<Scope>,
     pub settings: SettingsState,
+    /// The last change before this run.
+    earlier_change: Option<LastChange>,
     /// Whether the operator was told that the record waits on this machine.
     was_deferred: bool,
 }
@@ -71,6 +74,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
         self.read_settings(seen).await;
+        self.record.earlier_change =
+            last_apply::change(&*self.etcd, seen).await.unwrap_or_default();
         if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
             self.record.status = Record::Kept;
             return Ok(());
@@ -176,6 +181,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
+        let is_finished = matches!(state, ApplyState::Finished);
         let written = last_apply::write(
             &*self.etcd,
             &self.etcd.holder(),
@@ -183,6 +189,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             &self.progress.seen,
             state,
             &self.record.settings.current,
+            self.plan.last_change(self.record.earlier_change.as_ref(), is_finished),
         )
         .await?;
         if written == Written::Deferred && !mem::replace(&mut self.record.was_deferred, true) {

@@ -1,6 +1,7 @@
 //! The permanent key that records the last apply, its intent until it has finished, and the members' settings.
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::{Etcd, Keys};
@@ -11,6 +12,7 @@ use crate::cluster::observation::{LastApply, Observation};
 use crate::etcd::{is_auth_error, key_unavailable};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
+use crate::evidence::last_change::LastChange;
 use crate::evidence::reboots::Reboots;
 use crate::evidence::unread_keys::UnreadKeys;
 
@@ -24,6 +26,8 @@ struct Record<'a> {
     intent: Option<&'a Intent>,
     #[serde(skip_serializing_if = "Option::is_none")]
     settings: Option<Settings>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    change: Option<LastChange>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -37,6 +41,11 @@ struct Settings {
 #[derive(Deserialize)]
 struct IntentPart {
     intent: Option<Intent>,
+}
+
+#[derive(Deserialize)]
+struct ChangePart {
+    change: Option<LastChange>,
 }
 
 #[derive(Deserialize)]
@@ -67,6 +76,7 @@ pub(crate) async fn write(
     seen: &Observation,
     state: ApplyState<'_>,
     settings: &GivenSettings,
+    change: Option<LastChange>,
 ) -> Result<Written, Finding> {
     let (finished, intent) = match state {
         ApplyState::Begun(intent) => (false, intent),
@@ -79,7 +89,8 @@ pub(crate) async fn write(
     let settings =
         (!members.0.is_empty()).then_some(Settings { cluster: seen.cluster_id, members });
     // Serializing strings and numbers cannot fail.
-    let record = serde_json::to_string(&Record { apply, intent, settings }).unwrap_or_default();
+    let record =
+        serde_json::to_string(&Record { apply, intent, settings, change }).unwrap_or_default();
     let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
     else {
         deferred::remove(etcd, seen, LAST_APPLY_KEY);
@@ -143,6 +154,32 @@ async fn read_intent(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Inte
     Ok(record
         .and_then(|record| record.intent)
         .filter(|intent| intent.base.cluster_id == seen.cluster_id))
+}
+
+/// The record of the last change. The error is etcd's message.
+pub(crate) async fn change(
+    etcd: &impl Etcd,
+    seen: &Observation,
+) -> Result<Option<LastChange>, String> {
+    // An outage is not made longer by a request for a key that the observation did not find.
+    if seen.leader.is_none() && seen.last_apply.is_none() {
+        return Ok(None);
+    }
+    let record = read(etcd, seen).await?;
+    Ok(record.and_then(|value| serde_json::from_slice::<ChangePart>(&value).ok()?.change))
+}
+
+/// Marks the last change as not finished, if it is this plan's. The error is etcd's message.
+pub(crate) async fn reopen_change(etcd: &impl Etcd, plan_id: &str) -> Result<(), String> {
+    let found = etcd.read_keys(Keys::One(LAST_APPLY_KEY), true).await?.remove(LAST_APPLY_KEY);
+    let mut record: Value =
+        found.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default();
+    let is_own = record.pointer("/change/planID").is_some_and(|id| id == plan_id);
+    let Some(finished) = record.pointer_mut("/change/finished").filter(|_| is_own) else {
+        return Ok(());
+    };
+    *finished = false.into();
+    etcd.write_key(LAST_APPLY_KEY, &record.to_string()).await
 }
 
 /// The settings that the members were last given. None are known if the record has come with a backup.

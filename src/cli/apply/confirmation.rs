@@ -43,6 +43,30 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
     if args.yes {
         return Ok(());
     }
+    let (effect, answer) = question(plan);
+    ask(&format!("{effect}. To continue,"), answer, console)
+}
+
+/// Asks once for several clusters: for the last name that one of them would ask for, and otherwise for `yes`.
+pub(super) fn confirm_all<'p>(
+    plans: impl Iterator<Item = &'p Document>,
+    args: &Apply,
+    console: Console,
+) -> Result<(), Finding> {
+    let questions: Vec<_> = plans.filter(|plan| plan.needs_run()).map(question).collect();
+    if args.yes || questions.is_empty() {
+        return Ok(());
+    }
+    console.note("");
+    for (effect, _) in &questions {
+        console.note(format!("{effect}."));
+    }
+    let name = questions.iter().map(|(_, answer)| *answer).rfind(|answer| *answer != "yes");
+    ask("To apply all of this in that order,", name.unwrap_or("yes"), console)
+}
+
+/// What a plan does, and what must be typed for it.
+fn question(plan: &Document) -> (String, &str) {
     let cluster = plan.topology.cluster.name.as_str();
     // A recovery drops voters too, without a `remove` step.
     let leaving = plan.turnover().leaving;
@@ -50,7 +74,7 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
     let mut removed: Vec<_> = voters.map(ToString::to_string).collect();
     removed.sort();
     let (now, least) = (plan.base.standing().can_lose(), plan.summary.min_can_lose);
-    let (effect, answer) = if plan.purpose() == Purpose::RollBack {
+    if plan.purpose() == Purpose::RollBack {
         (format!("This stops `{cluster}`, and discards all writes after the backup"), cluster)
     } else if plan.purpose() == Purpose::Bootstrap {
         (format!("This creates `{cluster}`"), "yes")
@@ -66,8 +90,7 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
         (format!("`{cluster}` {standing}"), cluster)
     } else {
         (format!("This changes `{cluster}`"), "yes")
-    };
-    ask(&format!("{effect}. To continue,"), answer, console)
+    }
 }
 
 fn restores_backup(step: &Step) -> bool {

@@ -1,4 +1,4 @@
-//! `apply --format json`: prints exactly one result, however the command ends short of a kill.
+//! `apply --format json`: prints exactly one result for each cluster, however the command ends short of a kill.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{process, thread};
@@ -14,12 +14,28 @@ use crate::cli::console::{Console, FinalResult};
 
 /// Collects the result while the command runs.
 #[derive(Debug)]
-pub(super) struct Recorder(Mutex<State>);
+pub(in crate::cli) struct Recorder(Mutex<State>);
+
+/// How the results are printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::cli) enum Form {
+    /// One document, for one cluster.
+    Document,
+    /// One line of JSON for each cluster.
+    Lines,
+    /// Not at all: only a rollout reads them.
+    Text,
+}
 
 #[derive(Debug)]
 struct State {
-    result: ApplyResult,
+    form: Form,
+    results: Vec<ApplyResult>,
+    /// The index of the cluster whose turn it is.
+    turn: Option<usize>,
     phase: Phase,
+    /// Whether a signal has come during a run, so that no other cluster may have its turn.
+    is_cancelled: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,12 +50,14 @@ enum Phase {
 
 impl Recorder {
     /// A thread of its own waits for signals, because this one may be waiting for the answer to a prompt.
-    pub(super) fn start(
+    pub(in crate::cli) fn start(
+        form: Form,
         expected_id: Option<String>,
         console: Console,
     ) -> Result<&'static Self, Finding> {
-        let result = ApplyResult::new(expected_id);
-        let state = Mutex::new(State { result, phase: Phase::Idle });
+        let results = vec![ApplyResult::new(expected_id)];
+        let state = State { form, results, turn: Some(0), phase: Phase::Idle, is_cancelled: false };
+        let state = Mutex::new(state);
         let recorder: &Self = Box::leak(Box::new(Self(state)));
         let failed = |error| Finding::error("E0002", error);
         let runtime = Builder::new_current_thread().enable_io().build().map_err(failed)?;
@@ -62,8 +80,42 @@ impl Recorder {
         Ok(recorder)
     }
 
+    pub(super) fn set_clusters(&self, results: Vec<ApplyResult>) {
+        let mut state = self.state();
+        (state.results, state.turn) = (results, None);
+    }
+
+    pub(super) fn begin_turn(&self, index: usize) {
+        let mut state = self.state();
+        let count = state.results.len().max(index + 1);
+        state.results.resize_with(count, ApplyResult::default);
+        (state.turn, state.phase) = (Some(index), Phase::Idle);
+    }
+
+    pub(super) fn end_turn(&self) {
+        self.state().turn = None;
+    }
+
+    /// From now on, a signal does not keep the command from saying how far it has come.
+    pub(in crate::cli) fn end_turns(&self) {
+        self.state().phase = Phase::Ending;
+    }
+
+    pub(in crate::cli) fn is_cancelled(&self) -> bool {
+        self.state().is_cancelled
+    }
+
     pub(super) fn record(&self, change: impl FnOnce(&mut ApplyResult)) {
-        change(&mut self.state().result);
+        let turn = self.state().turn;
+        if let Some(index) = turn {
+            self.record_for(index, change);
+        }
+    }
+
+    pub(super) fn record_for(&self, index: usize, change: impl FnOnce(&mut ApplyResult)) {
+        if let Some(result) = self.state().results.get_mut(index) {
+            change(result);
+        }
     }
 
     pub(super) fn begin_run(&self) {
@@ -73,7 +125,9 @@ impl Recorder {
     /// `is_aborted`: the operator has asked to stop waiting.
     pub(super) fn end_run(&self, is_aborted: bool) {
         let mut state = self.state();
-        let is_over = is_aborted || state.result.is_destroyed();
+        let is_over = is_aborted
+            || state.results.iter().any(ApplyResult::is_destroyed)
+            || (state.is_cancelled && state.form == Form::Text);
         state.phase = if is_over { Phase::Ending } else { Phase::Idle };
     }
 
@@ -83,21 +137,23 @@ impl Recorder {
     }
 
     pub(super) fn print(&self, exit: Exit, console: Console) {
-        let mut state = self.state();
-        state.phase = Phase::Ending;
-        state.result.set_exit(exit);
+        self.end_turns();
+        self.record(|result| result.set_exit(exit));
         // The exit code says what has happened to the cluster, even if nobody gets the result.
-        if let Err(why) = console.print_json(&json::write(&state.result)) {
-            console.report(&why);
-        }
+        let printed = self.state().print(exit, console);
+        console.report(&printed.err().unwrap_or_default());
     }
 
-    /// Without JSON, the signal itself would end the program.
+    /// Without a recorder, the signal itself would end the program.
     fn exit_if_idle(&self, console: Console) {
-        let state = self.state();
+        let mut state = self.state();
+        state.is_cancelled = true;
         if state.phase == Phase::Idle {
-            let _ = console.print_json(&json::write(&state.result));
-            process::exit(state.result.exit_code.into());
+            let has_acted = state.results.iter().any(ApplyResult::has_applied);
+            let exit = if has_acted { Exit::Partial } else { Exit::Interrupted };
+            let _ = state.print(exit, console);
+            let own = state.results.first().filter(|_| state.form == Form::Document);
+            process::exit(own.map_or(exit.code(), |result| result.exit_code).into());
         }
     }
 
@@ -106,7 +162,23 @@ impl Recorder {
     }
 }
 
+impl State {
+    fn print(&mut self, exit: Exit, console: Console) -> Result<Exit, Vec<Finding>> {
+        self.results.iter_mut().for_each(|result| result.set_exit_if_not_reached(exit));
+        let results = self.results.iter().map(|result| match self.form {
+            Form::Document => json::write(result),
+            Form::Lines => serde_json::to_string(result).unwrap_or_default() + "\n",
+            Form::Text => String::new(),
+        });
+        console.print_json(&results.collect::<String>())
+    }
+}
+
 impl FinalResult for Recorder {
+    fn is_printed(&self) -> bool {
+        self.state().form != Form::Text
+    }
+
     fn add_findings(&self, findings: &[Finding]) {
         self.record(|result| result.add_findings(findings));
     }

@@ -1,5 +1,7 @@
 //! The result that `apply --format json` prints.
 
+use std::path::Path;
+
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -14,6 +16,7 @@ use crate::cluster::op::AlarmKind;
 use crate::cluster::quorum::Standing;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
+use crate::report::rollout::Turn;
 use crate::report::{OUTPUT_VERSION, bare, title};
 
 /// How an apply has ended. Fields and values are only ever added.
@@ -48,6 +51,11 @@ pub(in crate::cli) struct ApplyResult {
     findings: Vec<Finding>,
     /// The cluster afterwards. It is `null` if it was not seen then.
     cluster: Option<ClusterHealth>,
+    /// A rollout goes on from these two.
+    #[serde(skip)]
+    pub(super) plan: Option<Document>,
+    #[serde(skip)]
+    pub(super) live: Option<Observation>,
 }
 
 /// What has become of the change.
@@ -70,6 +78,8 @@ enum Outcome {
     Stale,
     /// There was an error, and nothing was changed.
     Failed,
+    /// Of several clusters, another one has ended the command. Nothing was changed in this one.
+    NotReached,
     /// A signal has ended the command, and nothing was changed.
     #[default]
     Interrupted,
@@ -110,6 +120,57 @@ impl ApplyResult {
         Self { format_version: OUTPUT_VERSION, exit_code, expected_id, ..Self::default() }
     }
 
+    /// The result of one of several clusters, before its turn.
+    pub(super) fn not_reached(file: &Path, plan: &Result<Document, Vec<Finding>>) -> Self {
+        let file = Some(file.to_string_lossy().into_owned());
+        let mut result = Self { outcome: Outcome::NotReached, file, ..Self::new(None) };
+        match plan {
+            Ok(plan) => result.set_plan(plan),
+            Err(why) => result.add_findings(why),
+        }
+        result
+    }
+
+    /// For the cluster at which a rollout has stopped, even if its own change is complete.
+    pub(super) fn set_stop(&mut self, exit: Exit, reason: Option<Text>) {
+        if self.outcome == Outcome::NotReached {
+            self.outcome = Outcome::Interrupted;
+        }
+        self.reason = self.reason.take().or(reason);
+        self.set_exit(exit);
+    }
+
+    /// Gives a cluster that has had no turn the exit code of the command.
+    pub(super) fn set_exit_if_not_reached(&mut self, exit: Exit) {
+        if self.outcome == Outcome::NotReached {
+            self.exit_code = exit.code();
+        }
+    }
+
+    pub(super) fn as_turn(&self, exit: Exit, warnings: Vec<Text>) -> Turn {
+        let steps = self.steps_left.iter().filter(|_| self.outcome == Outcome::Stopped);
+        Turn {
+            exit,
+            has_applied: self.has_applied(),
+            has_destroyed: self.is_destroyed(),
+            reason: self.reason.clone(),
+            steps_left: steps.map(|step| step.title.clone()).collect(),
+            warnings,
+        }
+    }
+
+    pub(super) fn findings(&self) -> &[Finding] {
+        &self.findings
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.has_applied() || self.outcome == Outcome::Unchanged
+    }
+
+    pub(super) fn has_applied(&self) -> bool {
+        self.outcome == Outcome::Applied || self.is_destroyed()
+    }
+
     pub(super) fn is_destroyed(&self) -> bool {
         self.outcome == Outcome::Destroyed
     }
@@ -135,6 +196,7 @@ impl ApplyResult {
         });
         self.steps_left = steps.collect();
         self.add_findings(&plan.findings);
+        self.plan = Some(plan.clone());
     }
 
     /// For a plan that needs no run.
@@ -177,8 +239,7 @@ impl ApplyResult {
             (Outcome::Interrupted, Exit::Error | Exit::Usage) => Outcome::Failed,
             (outcome, _) => outcome,
         };
-        let is_complete = [Outcome::Applied, Outcome::Destroyed, Outcome::Unchanged];
-        if self.reason.is_none() && !is_complete.contains(&self.outcome) {
+        if self.reason.is_none() && !self.is_complete() {
             let cause = self.findings.iter().find(|it| it.severity != Severity::Warning);
             self.reason = cause.map(|cause| cause.message.clone());
         }
@@ -197,8 +258,9 @@ impl ApplyResult {
             role: member.role,
             health: member.health,
         });
+        self.live = Some(live.clone());
         self.cluster = Some(ClusterHealth {
-            takes_writes: live.serves() && alarms.is_empty(),
+            takes_writes: live.takes_writes(),
             alarms,
             standing: live.standing(),
             members: members.collect(),

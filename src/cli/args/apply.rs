@@ -10,13 +10,14 @@ use crate::cli::args::{HostFlags, Requests, TextOrJson, recovery};
 use crate::cli::connection::Connection;
 use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(group(ArgGroup::new("what").required(true)))]
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>
   etcdplan apply prod.plan.json              apply a saved plan
   etcdplan apply -f prod.yaml                create a plan, confirm it, and apply it
   etcdplan apply -f prod.yaml --until s3     stop after the third step
+  etcdplan apply -f staging -f prod          apply two folders, and stop at the first cluster that is not well
 
 Ctrl-C stops after the current step. Run the same command again to continue.
 Exit codes: 0 done, 1 error, 3 refused, 4 stale or unexpected plan, 5 stopped before the end"))]
@@ -26,16 +27,19 @@ pub(in crate::cli) struct Apply {
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
     #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy", "reboot"])]
     pub plan: Option<PathBuf>,
-    /// Create a plan from this topology file, and apply it
-    #[arg(short, long, group = "what")]
-    pub file: Option<PathBuf>,
-    /// Apply only the change with this id, which is the `changeID` of the reviewed plan. Exits with 4 for any other change
-    #[arg(long, value_name = "ID", value_parser = change_id, conflicts_with = "no_verify")]
-    pub expect: Option<String>,
+    /// Plan these topology files or directories, and apply them in order
+    #[arg(short, long, value_name = "FILE", group = "what", num_args = 1..)]
+    pub file: Vec<PathBuf>,
+    /// Include subdirectories, and refuse two files for one cluster
+    #[arg(long, conflicts_with = "plan")]
+    pub recursive: bool,
+    /// Apply only the change with this id, which is the `changeID` of the reviewed plan. Exits with 4 for any other change. For several clusters, give the id of each
+    #[arg(long, value_name = "ID", value_parser = change_ids, conflicts_with = "no_verify")]
+    pub expect: Vec<ChangeIds>,
     /// Explain each step in detail
     #[arg(short, long)]
     pub verbose: bool,
-    /// Output format. With `json`, one result is printed at the end, and all text goes to standard error
+    /// Output format. With `json`, one result for each cluster is printed at the end, and all text goes to standard error
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: TextOrJson,
     /// Skip the confirmation prompt. Does not imply `--allow-outage`
@@ -83,6 +87,16 @@ pub(in crate::cli) struct Apply {
     pub connection: Connection,
 }
 
+impl Apply {
+    pub(in crate::cli) fn expected_ids(&self) -> impl Iterator<Item = &String> {
+        self.expect.iter().flat_map(|ids| &ids.0)
+    }
+}
+
+/// One value of `--expect`.
+#[derive(Clone, Debug)]
+pub(in crate::cli) struct ChangeIds(pub Vec<String>);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum Lock {
     Etcd,
@@ -96,9 +110,13 @@ fn step_number(text: &str) -> Result<usize, String> {
 }
 
 /// An empty variable in a script must not turn the check off, and a plan's own id is easily taken for this one.
-fn change_id(text: &str) -> Result<String, String> {
-    if text.len() == CHANGE_ID_LENGTH && text.chars().all(|digit| digit.is_ascii_hexdigit()) {
-        return Ok(text.to_ascii_lowercase());
+fn change_ids(text: &str) -> Result<ChangeIds, String> {
+    let ids = text.split([',', ' ', '\n']).filter(|id| !id.is_empty()).map(str::to_ascii_lowercase);
+    let ids: Vec<_> = ids.collect();
+    let is_id =
+        |id: &String| id.len() == CHANGE_ID_LENGTH && id.chars().all(|it| it.is_ascii_hexdigit());
+    if !ids.is_empty() && ids.iter().all(is_id) {
+        return Ok(ChangeIds(ids));
     }
     Err(format!("expected the {CHANGE_ID_LENGTH} hex digits of the `changeID` of a plan"))
 }

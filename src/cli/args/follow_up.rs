@@ -1,6 +1,6 @@
 //! The command line that performs a plan, or continues a run.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory as _};
@@ -10,6 +10,13 @@ use crate::cli::args::Cli;
 /// Parsed once, because each of many plans has its own follow-up.
 static INVOCATION: LazyLock<(Command, ArgMatches)> =
     LazyLock::new(|| (Cli::command(), Cli::command().try_get_matches().unwrap_or_default()));
+
+/// During a rollout: the file and the change id of the cluster whose turn it is, which its commands name.
+static TURN: Mutex<Option<(String, String)>> = Mutex::new(None);
+
+pub(in crate::cli) fn set_turn(turn: Option<(String, String)>) {
+    *TURN.lock().unwrap_or_else(PoisonError::into_inner) = turn;
+}
 
 /// Builds a follow-up command line: `start`, then the arguments of this invocation that the new command also
 /// accepts, except those in `left_out`. The password is omitted.
@@ -52,8 +59,20 @@ fn given(name: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
     let (command, matches) = &*INVOCATION;
     let arguments = command.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
     let Some((_, parsed)) = matches.subcommand() else { return words };
+    let parsed = parsed.subcommand().map_or(parsed, |(_, inner)| inner);
+    let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner).clone();
     for argument in arguments {
         let id = argument.get_id();
+        if let Some((file, change)) = turn.as_ref().filter(|_| is_wanted(id.as_str())) {
+            match id.as_str() {
+                "file" => words.extend(["-f".to_owned(), file.clone()]),
+                "expect" => words.extend(["--expect".to_owned(), change.clone()]),
+                _ => {}
+            }
+            if ["file", "expect", "recursive"].contains(&id.as_str()) {
+                continue;
+            }
+        }
         let is_given = parsed.ids().any(|present| present == id)
             && parsed.value_source(id.as_str()) == Some(ValueSource::CommandLine);
         if !is_given || !is_wanted(id.as_str()) {

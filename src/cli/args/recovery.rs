@@ -51,7 +51,7 @@ pub(in crate::cli) struct Recover {
     pub connection: Connection,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(in crate::cli) struct HostProgram {
     /// The etcdplan binary to upload to the hosts, if this binary cannot run there
     #[arg(long, value_name = "FILE", env = "ETCDPLAN_HOST_PROGRAM", hide_env_values = true)]

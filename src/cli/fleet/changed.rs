@@ -9,7 +9,9 @@ use crate::base::finding::Finding;
 use crate::cli::file;
 use crate::cli::fleet::{FleetFile, resolved};
 
-pub(in crate::cli) struct ChangedPaths(BTreeSet<PathBuf>);
+/// Each is [`resolved`].
+#[derive(Default)]
+pub(in crate::cli) struct ChangedPaths(pub BTreeSet<PathBuf>);
 
 impl ChangedPaths {
     /// Reads paths that are separated by NUL, or else by line breaks. A misread name would leave a cluster out in

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::report::markdown::{LIMIT, heading, marker, parts, table, table_row};
+use crate::report::markdown::{LIMIT, footer, heading, inline, marker, parts, table, table_row};
 use crate::report::overview::{self, Cluster, Group, Overview};
 use crate::report::plan::{CHANGE, CLUSTER, FILE};
 use crate::report::{Planned, Reader, counted};
 
 /// Room for the heading, the heads of the tables, the fold, and the warning about what is not shown, in bytes.
-const FRAME: usize = 1200;
+const FRAME: usize = 2200;
 
 /// What the comment has of a group.
 struct Excerpt<'o> {
@@ -48,7 +48,7 @@ pub(crate) fn markdown_overview(files: &[Planned]) -> String {
     });
 
     let mut comment: String = markers.into_values().collect();
-    let title = format!("### {} · {}\n\n", overview.subject(), overview.headline());
+    let title = format!("### {} · {}\n\n", overview.subject(), inline(&overview.headline()));
     comment.extend([title].into_iter().chain(omissions(&excerpts)).chain([rows, reports]));
     let folded = folded_rows + &folded_reports;
     if !folded.is_empty() {
@@ -100,7 +100,10 @@ fn largest_excerpt(group: &Group, listed: usize, room: usize) -> Excerpt<'_> {
     let fitting = |shown| {
         let report = group.report(shown)?;
         let parts = parts(&report).into_iter().map(|part| part.text);
-        let report = format!("#### {}\n\n", heading(&report)) + &parts.collect::<String>();
+        let facts = report.facts.iter().filter(|(name, _)| [FILE, CHANGE].contains(name));
+        let footer = (!report.facts.is_empty()).then(|| footer(facts) + "\n");
+        let report =
+            format!("#### {}\n\n", heading(&report)) + &parts.chain(footer).collect::<String>();
         (report.len() <= room).then_some(Excerpt { group, listed, shown, report })
     };
     let counts: Vec<_> = (1..listed).collect();

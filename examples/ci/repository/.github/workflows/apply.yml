@@ -1,4 +1,4 @@
-# After a merge: applies the changes that the pull request showed, and no others.
+# After a merge: applies the changes that pull requests have shown, and no others.
 name: etcd apply
 on:
   push:
@@ -17,11 +17,7 @@ jobs:
       - uses: OWNER/etcdplan@COMMIT
         with:
           command: apply
-          # The rollout has this order, and stops at the first cluster that fails.
-          files: |
-            clusters/dev
-            clusters/staging
-            clusters/prod
+          files: clusters # in the order of clusters/etcdplan-order.txt
         env:
           ETCDPLAN_USER: root
           ETCDPLAN_PASSWORD: ${{ secrets.ETCD_ROOT_PASSWORD }}

@@ -1,6 +1,8 @@
 # Shows in a pull request what its merge would change in the clusters.
 name: etcd plan
-on: [pull_request, merge_group] # without `paths`: a push that reverts a file must update the comment too
+on: # without `paths`: a push that reverts a file must update the comment too
+  pull_request: { types: [opened, reopened, synchronize, edited] } # `edited` is also a change of the base
+  merge_group:
 permissions: {}
 concurrency:
   group: etcd-plan-${{ github.ref }}
@@ -20,9 +22,6 @@ jobs:
       - uses: OWNER/etcdplan@COMMIT
         with:
           command: plan
-          files: |
-            clusters/dev
-            clusters/staging
-            clusters/prod
+          files: clusters
         env:
           ETCDPLAN_PASSWORD: ${{ secrets.ETCD_READER_PASSWORD }}

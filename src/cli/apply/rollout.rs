@@ -1,0 +1,300 @@
+//! Carries out the verdicts of a rollout: plans all clusters, and gives each its turn.
+
+use std::collections::BTreeSet;
+
+use crate::apply::expected_change_id;
+use crate::backend::keys::last_apply;
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::text::Text;
+use crate::cli::apply::recorder::Recorder;
+use crate::cli::apply::{ApplyResult, apply_one};
+use crate::cli::args::{self, Apply, ChangeIds, HostFlags, Requests};
+use crate::cli::connection::Connection;
+use crate::cli::console::Console;
+use crate::cli::fleet::{self, Fleet, FleetFile};
+use crate::cli::plan::{plan_file, request, with_duplicates};
+use crate::cli::{Exit, block_on};
+use crate::evidence::last_change::LastChange;
+use crate::evidence::reviewed_scope::Scope;
+use crate::gather::planning::EvidenceFlags;
+use crate::plan::document::Document;
+use crate::report;
+use crate::report::rollout::{Row, Turn};
+use crate::rollout::decision::{Cause, Need, Seen, Shown, Target, Verdict, decide};
+use crate::safety::unfinished_apply;
+
+/// One cluster of a rollout.
+pub(in crate::cli) struct Stage<'f> {
+    pub file: &'f FleetFile,
+    /// Its plan from before the first turn.
+    pub plan: Result<Document, Vec<Finding>>,
+    pub target: Target,
+    /// The [`LastChange::stamp`] of the cluster, if its record could be read.
+    stamp: Option<String>,
+    pub turn: Option<Turn>,
+}
+
+/// A plan, and what the cluster has on record.
+pub(in crate::cli) struct Sighting {
+    plan: Document,
+    last_change: Option<LastChange>,
+    stamp: Option<String>,
+    /// The ids of the interrupted changes of which the plan is the rest.
+    continued: Vec<String>,
+    has_different_data: bool,
+}
+
+pub(in crate::cli) struct Rollout<'f> {
+    pub stages: Vec<Stage<'f>>,
+    /// Where it has stopped, and why.
+    pub stop: Option<(usize, Cause)>,
+    /// How many clusters are behind it.
+    passed: usize,
+}
+
+impl<'f> Rollout<'f> {
+    pub(in crate::cli) fn survey(
+        fleet: &Fleet,
+        files: &[&'f FleetFile],
+        see: impl AsyncFn(&'f FleetFile) -> Result<Sighting, Vec<Finding>>,
+    ) -> Result<Self, Vec<Finding>> {
+        let tasks = files.iter().map(|file| Box::pin(see(file)));
+        let sightings = block_on(async { Ok(fleet::concurrently(tasks).await) })?;
+        let plans =
+            sightings.iter().map(|it| it.as_ref().map(|it| it.plan.clone()).map_err(Clone::clone));
+        let plans = with_duplicates(plans.collect(), files, fleet);
+        let stages = files.iter().zip(plans).zip(sightings).map(|((file, plan), sighting)| {
+            let sighting = sighting.ok();
+            let stamp = sighting.as_ref().and_then(|it| it.stamp.clone());
+            let seen = sighting.zip(plan.as_ref().ok()).map(|(it, plan)| it.seen(plan));
+            Stage { file, plan, target: Target { seen, ..Target::default() }, stamp, turn: None }
+        });
+        Ok(Self { stages: stages.collect(), stop: None, passed: 0 })
+    }
+
+    pub(in crate::cli) fn verdicts(&self) -> Vec<Verdict> {
+        decide(&self.stages.iter().map(|stage| stage.target.clone()).collect::<Vec<_>>())
+    }
+
+    /// The next cluster with an open review. `None`: the rollout is over.
+    pub(in crate::cli) fn next_turn(&mut self, recorder: &Recorder) -> Option<usize> {
+        let verdicts = self.verdicts().into_iter().skip(self.passed);
+        self.passed += verdicts.take_while(|verdict| *verdict == Verdict::Pass).count();
+        let goes_on = self.stop.is_none() && !recorder.is_cancelled();
+        (goes_on && self.passed < self.stages.len()).then_some(self.passed)
+    }
+
+    /// Plans the next cluster again, and performs only what was shown. A cluster that matches its file has a turn too:
+    /// it may have changed since the survey.
+    pub(in crate::cli) fn take_turn(
+        &mut self,
+        args: &Apply,
+        recorder: &'static Recorder,
+        console: Console,
+    ) {
+        let (index, verdict) = (self.passed, self.verdicts().get(self.passed).copied());
+        let is_current = self.stages.iter().take(index + 1).all(|it| !it.target.is_outdated);
+        let Some(stage) = self.stages.get_mut(index) else { return };
+        if verdict == Some(Verdict::Apply)
+            || (verdict == Some(Verdict::Done) && is_current && !stage.differs())
+        {
+            recorder.begin_turn(index);
+            stage.apply(args, recorder, console);
+            recorder.end_turn();
+        }
+        if let Some(Verdict::Stop(cause)) = self.verdicts().get(index) {
+            self.stop = Some((index, *cause));
+        }
+        self.passed += 1;
+    }
+
+    pub(in crate::cli) fn rows(&self) -> Vec<Row> {
+        let stages = self.stages.iter().zip(self.verdicts()).enumerate();
+        let rows = stages.map(|(index, (stage, verdict))| Row {
+            file: stage.file.path.to_string_lossy().into_owned(),
+            verdict: match self.stop {
+                Some((at, cause)) if at == index => Verdict::Stop(cause),
+                _ if matches!(verdict, Verdict::Pass | Verdict::Done) => verdict,
+                _ => Verdict::Wait,
+            },
+            differs: stage.differs(),
+            trouble: stage.trouble(),
+            turn: stage.turn.clone(),
+        });
+        rows.collect()
+    }
+
+    pub(in crate::cli) fn exit(&self) -> Exit {
+        let stop = self.stop.and_then(|(index, cause)| Some((self.stages.get(index)?, cause)));
+        let Some((stage, cause)) = stop else {
+            let is_settled = |verdict: &Verdict| matches!(verdict, Verdict::Pass | Verdict::Done);
+            let is_cut_short = !self.verdicts().iter().all(is_settled);
+            return if is_cut_short { Exit::Partial } else { Exit::Done };
+        };
+        let of_turn = stage.turn.as_ref().map(|turn| turn.exit).filter(|exit| *exit != Exit::Done);
+        match cause {
+            Cause::Unseen => {
+                stage.plan.as_ref().err().map_or(Exit::Refused, |why| Exit::after(why))
+            }
+            Cause::Refused | Cause::Unwell => Exit::Refused,
+            Cause::Unreviewed | Cause::Changed | Cause::Outdated => Exit::Stale,
+            Cause::Failed | Cause::FailedBefore => of_turn.unwrap_or(Exit::Partial),
+        }
+    }
+}
+
+impl Stage<'_> {
+    /// Its plan, as a reviewer who sees it now has seen it.
+    pub(in crate::cli) fn shown(&self) -> Option<Shown> {
+        let (plan, seen) = self.plan.as_ref().ok().zip(self.target.seen.as_ref())?;
+        let (id, footprint) = (plan.change_id()?.to_owned(), Some(seen.footprint.clone()));
+        Some(Shown { id, is_change: self.differs(), footprint, stamp: self.stamp.clone() })
+    }
+
+    pub(in crate::cli) fn differs(&self) -> bool {
+        self.target.seen.as_ref().is_some_and(|seen| seen.need != Need::Nothing)
+    }
+
+    pub(in crate::cli) fn findings(&self) -> &[Finding] {
+        self.plan.as_ref().map_or_else(|why| why, |plan| &plan.findings)
+    }
+
+    fn apply(&mut self, args: &Apply, recorder: &'static Recorder, console: Console) {
+        let (Ok(surveyed), Some(seen)) = (&self.plan, &self.target.seen) else { return };
+        // A comment may have shown more than is left. Then the rest has an id of its own.
+        let shown = self.target.reviews.first().and_then(|review| review.shown.as_ref());
+        let is_accepted =
+            |id: &String| !matches!(&seen.need, Need::Change(ids) if !ids.contains(id));
+        let id = shown.map(|shown| shown.id.clone()).filter(is_accepted);
+        let id = id.unwrap_or_else(|| surveyed.scope().id());
+        console.note("");
+        console.note(format!("== {}", report::code(self.file.path.display())));
+        args::set_turn(Some((self.file.path.to_string_lossy().into_owned(), id.clone())));
+        recorder.record(|result| *result = ApplyResult::new(Some(id.clone())));
+        let (file, expect) = (vec![self.file.path.clone()], vec![ChangeIds(vec![id])]);
+        let args = &Apply { file, expect, yes: true, ..args.clone() };
+        let console = Console { final_result: Some(recorder), ..console };
+        let exit =
+            apply_one(args, Some(recorder), console).unwrap_or_else(|why| console.fail(&why));
+        args::set_turn(None);
+        recorder.record(|result| {
+            result.set_exit(exit);
+            self.learn(result, exit);
+        });
+    }
+
+    /// Brings the target up to date after its turn.
+    fn learn(&mut self, result: &ApplyResult, exit: Exit) {
+        let known = self.plan.iter().flat_map(|plan| &plan.findings);
+        let is_news = |finding: &&Finding| {
+            let names_work = [code::WORK_LEFT, "W0515"].contains(&&*finding.code);
+            finding.severity == Severity::Warning
+                && (names_work || known.clone().all(|it| it.message != finding.message))
+        };
+        let warnings = result.findings().iter().filter(is_news).map(|it| it.message.clone());
+        self.turn = Some(result.as_turn(exit, warnings.collect()));
+        self.target.has_failed = !result.is_complete();
+        if result.is_destroyed() {
+            self.target = Target::default();
+        } else if let (Some(seen), true) = (self.target.seen.take(), result.is_complete()) {
+            let earlier = seen.last_change;
+            // A failed attempt may have taken a member down, and so may the change that was already made.
+            let kept = earlier.filter(|last| !last.finished || !result.has_applied());
+            let own = result.plan.as_ref().filter(|_| result.has_applied());
+            let last_change = own.and_then(|plan| plan.last_change(kept.as_ref(), true)).or(kept);
+            self.target.seen = result.live.as_ref().map(|live| Seen {
+                need: Need::Nothing,
+                is_sound: live.takes_writes(),
+                down: live.down().collect(),
+                last_change,
+                ..seen
+            });
+        }
+    }
+
+    /// What is wrong with it. A finding's details may hold secrets, which no forge hides in a comment.
+    fn trouble(&self) -> Option<Text> {
+        if let Some(reason) = self.turn.as_ref().and_then(|turn| turn.reason.clone()) {
+            return Some(reason);
+        }
+        if let Some(cause) = self.findings().iter().find(|it| it.severity != Severity::Warning) {
+            return Some(cause.message.clone());
+        }
+        let Some(seen) = &self.target.seen else {
+            return self
+                .turn
+                .as_ref()
+                .filter(|it| !it.has_destroyed)
+                .map(|_| "it was not seen afterwards".into());
+        };
+        if !seen.is_sound {
+            return Some(
+                "it has no quorum, has an alarm, or its members hold different data".into(),
+            );
+        }
+        let plan = self.plan.as_ref().ok()?;
+        let name = |id| plan.base.member(id).map_or_else(|| format!("{id}"), ToString::to_string);
+        let lost: BTreeSet<_> = self.target.lost_members().into_iter().map(name).collect();
+        let lost = Vec::from_iter(lost).join(", ");
+        (!lost.is_empty())
+            .then(|| format!("down, and not down before its last change: {lost}").into())
+    }
+}
+
+impl Sighting {
+    pub(in crate::cli) async fn live(
+        file: &FleetFile,
+        (requests, hosts, connection): (&Requests, HostFlags, &Connection),
+        console: Console,
+    ) -> Result<Self, Vec<Finding>> {
+        let wanted = file.wanted()?;
+        let (cluster, machines) =
+            (&connection.cluster(Some(wanted), console).await?, &mut wanted.machines(console)?);
+        let flags = EvidenceFlags { checks_hosts: hosts.check_hosts, skips_hashes: false };
+        let (request, patience) =
+            (&request(wanted, requests, hosts), wanted.topology.policy.step_timeout.0);
+        let plan =
+            plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
+        let last_change = last_apply::change(cluster, &plan.base).await;
+        let intent = if plan.needs_run() {
+            expected_change_id::unfinished_apply(cluster).await?
+        } else {
+            None
+        };
+        let scope = plan.scope();
+        let continued =
+            intent.iter().flat_map(|it| it.continued_by(&scope)).map(Scope::id).collect();
+        let stamp = last_change.as_ref().ok().map(|last| LastChange::stamp(last.as_ref()));
+        let last_change = last_change.unwrap_or_default();
+        // The last apply may have fallen short, and only the hashes would still show that.
+        let is_doubtful = !plan.needs_run() && last_change.iter().any(|last| !last.finished);
+        let has_different_data = plan.requires().divergence.is_some()
+            || (is_doubtful && !cluster.verify(&plan.base).await.comparison.groups.is_empty());
+        Ok(Self { plan, last_change, stamp, continued, has_different_data })
+    }
+
+    /// For a plan from a recording.
+    pub(in crate::cli) const fn recorded(plan: Document) -> Self {
+        Self {
+            plan,
+            last_change: None,
+            stamp: None,
+            continued: Vec::new(),
+            has_different_data: false,
+        }
+    }
+
+    /// `plan` may have a further refusal, for a second file of its cluster.
+    fn seen(self, plan: &Document) -> Seen {
+        let (scope, last_change) = (plan.scope(), self.last_change);
+        let is_unfinished = unfinished_apply(&plan.base).is_some() || !self.continued.is_empty();
+        let need = match plan.change_id() {
+            None => Need::Refused,
+            Some(_) if !plan.needs_run() => Need::Nothing,
+            Some(id) => Need::Change([vec![id.to_owned()], self.continued].concat()),
+        };
+        let is_sound = plan.base.takes_writes() && !self.has_different_data;
+        let down = plan.base.down().collect();
+        Seen { need, footprint: (&scope).into(), is_sound, down, is_unfinished, last_change }
+    }
+}

@@ -1,0 +1,139 @@
+//! `apply` for several clusters: shows all plans, asks once, and goes in order.
+
+use crate::base::finding::Finding;
+use crate::cli::Exit;
+use crate::cli::apply::ApplyResult;
+use crate::cli::apply::confirmation::{check_can_ask, confirm_all};
+use crate::cli::apply::recorder::{Form, Recorder};
+use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
+use crate::cli::args::{Apply, Format, TextOrJson, command_line};
+use crate::cli::console::Console;
+use crate::cli::fleet::{self, Fleet};
+use crate::cli::output::Results;
+use crate::cli::plan::refuse_flags_for_one;
+use crate::report::rollout;
+use crate::rollout::decision::{Cause, Need, Review, Shown, Verdict};
+
+pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> {
+    let form = if args.format == TextOrJson::Json { Form::Lines } else { Form::Text };
+    let recorder = Recorder::start(form, None, console)?;
+    let recording = Console { final_result: Some(recorder), ..console };
+    let exit = apply_all(args, recorder, recording).unwrap_or_else(|why| recording.fail(&why));
+    recorder.print(exit, console);
+    Ok(exit)
+}
+
+fn apply_all(
+    args: &Apply,
+    recorder: &'static Recorder,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
+    check_can_ask(args, console)?;
+    let fleet = Fleet::in_order(&args.file, args.recursive)?;
+    let mut rollout = survey(&fleet, args, console)?;
+    roll_out(&mut rollout, args, recorder, console)?;
+    let exit = rollout.exit();
+    console.note("");
+    console.quote(&rollout::list(&rollout.rows(), &[]).replace("**", ""));
+    if let Some((index, cause)) = rollout.stop {
+        let trouble = rollout.rows().into_iter().nth(index).and_then(|row| row.trouble);
+        recorder.record_for(index, |result| result.set_stop(exit, trouble));
+        console.note(way_on(cause, exit, &format!("run `{}`", command_line(&["apply"], &[]))));
+    }
+    Ok(exit)
+}
+
+/// Plans all clusters, and prints the plans.
+pub(in crate::cli) fn survey<'f>(
+    fleet: &'f Fleet,
+    args: &Apply,
+    console: Console,
+) -> Result<Rollout<'f>, Vec<Finding>> {
+    fleet.name_skipped(console);
+    let files = fleet.at_least_one_cluster()?;
+    fleet.check_order_is_known(&args.file)?;
+    if files.len() > 1 {
+        check_flags(args)?;
+    }
+    let ids = args.expected_ids().count();
+    if ids != 0 && ids != files.len() {
+        let message =
+            format!("`--expect` needs one id for each cluster: {}, not {ids}", files.len());
+        return Err(Finding::error("E0001", message).into());
+    }
+    let flags = (&args.requests, args.hosts, &args.connection);
+    let rollout =
+        Rollout::survey(fleet, &files, async |file| Sighting::live(file, flags, console).await)?;
+    let results = results(rollout.stages.iter());
+    console.print(&results.render(Format::Text, args.verbose))?;
+    if files.len() > 1 {
+        console.print(&rollout::overview(results.files()))?;
+    }
+    Ok(rollout)
+}
+
+pub(in crate::cli) fn results<'s>(stages: impl Iterator<Item = &'s Stage<'s>>) -> Results {
+    let mut results = Results::default();
+    for stage in stages {
+        match &stage.plan {
+            Ok(plan) => results.add_plan(plan),
+            Err(why) => results.add_failure(&stage.file.path.to_string_lossy(), why),
+        }
+    }
+    results
+}
+
+/// Changes no cluster unless each has a plan, and each plan is the expected one.
+pub(in crate::cli) fn roll_out(
+    rollout: &mut Rollout<'_>,
+    args: &Apply,
+    recorder: &'static Recorder,
+    console: Console,
+) -> Result<(), Finding> {
+    let stages = rollout.stages.iter();
+    recorder
+        .set_clusters(stages.map(|it| ApplyResult::not_reached(&it.file.path, &it.plan)).collect());
+    for (index, stage) in rollout.stages.iter_mut().enumerate() {
+        let need = stage.target.seen.as_ref().map(|seen| &seen.need);
+        let is_its = |id: &&String| matches!(need, Some(Need::Change(ids)) if ids.contains(id));
+        let expected = args.expected_ids().find(is_its).or(args.expected_ids().nth(index));
+        let id = expected.cloned().or_else(|| Some(stage.shown()?.id));
+        // An earlier attempt may have made the change, and so the cluster must be as well as before that.
+        let shown = id.map(|id| Shown { id, is_change: true, footprint: None, stamp: None });
+        stage.target.reviews = vec![Review { shown, ..Review::default() }];
+        stage.target.is_in_push = true;
+        let cause = match stage.target.verdict() {
+            Verdict::Stop(Cause::Unreviewed) => Cause::Refused,
+            Verdict::Stop(cause) if cause != Cause::Unwell => cause,
+            _ => continue,
+        };
+        rollout.stop.get_or_insert((index, cause));
+    }
+    if rollout.stop.is_none() {
+        confirm_all(rollout.stages.iter().filter_map(|it| it.plan.as_ref().ok()), args, console)?;
+    }
+    while rollout.next_turn(recorder).is_some() {
+        rollout.take_turn(args, recorder, console);
+    }
+    recorder.end_turns();
+    Ok(())
+}
+
+/// `again` says how the same rollout is repeated.
+pub(in crate::cli) fn way_on(cause: Cause, exit: Exit, again: &str) -> String {
+    if exit == Exit::Stale {
+        return "That cluster was not touched. Review its current plan, and apply it with the new id.".to_owned();
+    }
+    let or = if cause == Cause::Unwell { ", or leave that cluster out" } else { "" };
+    format!("Repair the cause{or}, and {again} to continue.")
+}
+
+pub(in crate::cli) fn check_flags(args: &Apply) -> Result<(), Finding> {
+    refuse_flags_for_one(&args.requests, &args.connection)?;
+    fleet::refuse_flags(&[
+        (args.until.is_some(), "--until"),
+        (args.no_verify, "--no-verify"),
+        (!args.confirm_lost.is_empty(), "--confirm-lost"),
+        (args.confirm_destroy.is_some(), "--confirm-destroy"),
+    ])
+}

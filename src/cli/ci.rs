@@ -1,0 +1,25 @@
+//! `etcdplan ci`: what the action's jobs decide and write. Its scripts only fetch and post, in `action/`.
+
+mod history;
+mod job;
+mod manual;
+mod merge;
+mod request;
+mod reviews;
+
+use crate::base::finding::Finding;
+use crate::cli::Exit;
+use crate::cli::args::Ci;
+use crate::cli::console::Console;
+
+use job::Job;
+
+pub(super) fn run(command: &Ci, console: Console) -> Result<Exit, Vec<Finding>> {
+    let job = &Job::read()?;
+    let ended = match command {
+        Ci::Plan(args) => request::run(args, job, console),
+        Ci::Apply(args) => merge::run(args, job, console),
+        Ci::Manual(args) => manual::run(args, job, console),
+    };
+    ended.inspect_err(|findings| findings.iter().take(1).for_each(|it| job.fail_with(it)))
+}

@@ -1,0 +1,70 @@
+//! Which commits of a branch have touched which clusters.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::base::finding::Finding;
+use crate::cli::ci::job::Job;
+use crate::cli::fleet::{ChangedPaths, FleetFile, resolved};
+
+/// A review that is older than this many commits counts as absent.
+const DEPTH: &str = "--max-count=2000";
+
+/// A commit, compared with its first parent.
+#[derive(Default)]
+pub(super) struct Commit {
+    pub id: String,
+    /// When it was committed, in seconds. `None`: it is a merge commit.
+    time: Option<u64>,
+    pub changed: ChangedPaths,
+    /// The old and the new path of each file that it has renamed. A file that moves may need another `extends`.
+    renames: Vec<[PathBuf; 2]>,
+}
+
+impl Commit {
+    /// A rebase makes all its commits at once, and a forge may know only the last as that of the request.
+    pub(super) fn may_be_rebased_with(&self, other: &Self) -> bool {
+        self.time.zip(other.time).is_some_and(|(own, other)| own.abs_diff(other) <= 10)
+    }
+}
+
+/// The commits along first parents, the newest first.
+pub(super) fn read(job: &Job, revisions: &str) -> Result<Vec<Commit>, Finding> {
+    let log = "log --first-parent --diff-merges=first-parent --root --name-status --find-renames --relative -z \
+        --no-show-signature --format=%H%x20%ct%x20%P";
+    let arguments: Vec<&OsStr> =
+        log.split(' ').chain([DEPTH, revisions, "--"]).map(AsRef::as_ref).collect();
+    let output = job.git(&arguments)?;
+    let (mut fields, mut commits) = (output.split(|byte| *byte == 0), Vec::<Commit>::new());
+    while let Some(field) = fields.next() {
+        let field = String::from_utf8_lossy(field.trim_ascii());
+        if let [id, time, parents @ ..] = field.split(' ').collect::<Vec<_>>().as_slice() {
+            let (id, time) = ((*id).to_owned(), time.parse().ok().filter(|_| parents.len() < 2));
+            commits.push(Commit { id, time, ..Commit::default() });
+        } else if let Some(commit) = commits.last_mut().filter(|_| !field.is_empty()) {
+            let paths = fields.by_ref().take(if field.starts_with('R') { 2 } else { 1 });
+            let paths: Vec<_> =
+                paths.map(|path| resolved(OsStr::from_bytes(path).as_ref())).collect();
+            commit.changed.0.extend(paths.iter().cloned());
+            commit.renames.extend(<[PathBuf; 2]>::try_from(paths));
+        }
+    }
+    Ok(commits)
+}
+
+/// The commits that have touched a cluster, each by its index and with the path that its file had then.
+pub(super) fn touches<'h>(
+    commits: &'h [Commit],
+    file: &'h FleetFile,
+) -> impl Iterator<Item = (usize, &'h Path)> {
+    let mut path = file.real_path.as_path();
+    commits.iter().enumerate().filter_map(move |(index, commit)| {
+        let touch = (commit.changed.touches(file) || commit.changed.0.contains(path))
+            .then_some((index, path));
+        if let Some([old, _]) = commit.renames.iter().find(|[_, new]| new == path) {
+            path = old;
+        }
+        touch
+    })
+}

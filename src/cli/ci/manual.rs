@@ -1,0 +1,42 @@
+//! The job `manual`: one run shows the plans and their ids, and a second run with these ids applies them.
+
+use crate::base::finding::Finding;
+use crate::cli::Exit;
+use crate::cli::apply::recorder::{Form, Recorder};
+use crate::cli::apply::rollout::Stage;
+use crate::cli::apply::several;
+use crate::cli::args::{Apply, Format};
+use crate::cli::ci::job::Job;
+use crate::cli::console::Console;
+use crate::cli::fleet::Fleet;
+use crate::report::rollout::list;
+
+pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
+    let recorder = Recorder::start(Form::Text, None, console)?;
+    let fleet = Fleet::in_order(&args.file, args.recursive)?;
+    let mut rollout = several::survey(&fleet, args, console)?;
+    job.summarize(&several::results(rollout.stages.iter()).render(Format::Markdown, false));
+    let (words, exit) = if args.expect.is_empty() {
+        ids(&rollout.stages, job)
+    } else {
+        several::roll_out(&mut rollout, args, recorder, console)?;
+        let exit = rollout.exit();
+        let way_on = rollout.stop.map(|(_, cause)| several::way_on(cause, exit, "re-run the job"));
+        (format!("{}\n\n{}", list(&rollout.rows(), &[]), way_on.unwrap_or_default()), exit)
+    };
+    job.set_outputs(rollout.stages.iter());
+    console.quote(&format!("\n{words}"));
+    job.summarize(&words);
+    Ok(exit)
+}
+
+fn ids(stages: &[Stage<'_>], job: &Job) -> (String, Exit) {
+    let ids: Option<Vec<_>> = stages.iter().map(|stage| Some(stage.shown()?.id)).collect();
+    let Some(ids) = ids else {
+        let exits: Vec<_> = stages.iter().map(|stage| Exit::after(stage.findings())).collect();
+        return ("A cluster has no plan that can be applied.".to_owned(), Exit::worst(&exits));
+    };
+    let words =
+        "Nothing was applied. To apply this, start another run with the same files and flags";
+    (format!("{words}, and set {} to:\n\n    {}", job.expect_input, ids.join(" ")), Exit::Done)
+}

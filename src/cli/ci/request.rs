@@ -1,0 +1,313 @@
+//! The job `plan`: shows in a request what its merge would change, and fails if that could not be applied.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+
+use crate::base::finding::Finding;
+use crate::base::text::sha256;
+use crate::cli::Exit;
+use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
+use crate::cli::args::{self, Format};
+use crate::cli::ci::job::{Job, Posted};
+use crate::cli::ci::reviews::{Reviews, position_of};
+use crate::cli::console::Console;
+use crate::cli::fleet::{FileNames, Fleet};
+use crate::cli::plan::{self, OneFile};
+use crate::report::rollout::{alert, span, spans};
+use crate::report::{failure, markdown};
+use crate::rollout::comment::Comment;
+use crate::rollout::decision::{Shown, Verdict};
+use crate::topology::is_yaml;
+
+const NOTICE: &str = "<!-- etcdplan:notice ";
+
+/// How many waiting changes a comment lists.
+const WAITING: usize = 5;
+
+/// The plans of a request.
+struct Planned<'f> {
+    /// The clusters that it touches.
+    own: Vec<Stage<'f>>,
+    others: Vec<Stage<'f>>,
+    markdown: String,
+    exit: Exit,
+}
+
+pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
+    let number =
+        job.request.ok_or_else(|| Finding::error("E0001", "the event names no request"))?;
+    let fleet = Fleet::in_order(&args.file, args.recursive);
+    let planned = fleet
+        .as_ref()
+        .map_err(|why| why.clone().into())
+        .and_then(|it| plan(it, args, job, console));
+    let mut planned = planned.unwrap_or_else(|why| {
+        let file = args.file.first().cloned().unwrap_or_default();
+        let markdown = markdown(&failure(&file.to_string_lossy(), &why));
+        Planned { own: Vec::new(), others: Vec::new(), markdown, exit: console.fail(&why) }
+    });
+    job.set_outputs(planned.own.iter());
+    let objection = if job.is_merge_queue {
+        job.summarize(&planned.markdown);
+        check_queue(number, &planned, job)?
+    } else {
+        comment_on(number, &mut planned, args, job, console)?
+    };
+    if planned.exit != Exit::Done {
+        job.annotate("error", "A cluster has no plan that can be applied. The comment says why.");
+    }
+    if let Some((words, _)) = &objection {
+        job.annotate("error", words);
+        job.summarize(words);
+    }
+    Ok(objection.filter(|_| planned.exit == Exit::Done).map_or(planned.exit, |(_, exit)| exit))
+}
+
+/// The other clusters are planned too, because the run after the merge also applies what still waits for them.
+fn plan<'f>(
+    fleet: &'f Fleet,
+    args: &args::Plan,
+    job: &Job,
+    console: Console,
+) -> Result<Planned<'f>, Vec<Finding>> {
+    fleet.name_skipped(console);
+    let touched = plan::files_to_plan(fleet, args, console)?;
+    let files = if job.is_merge_queue { touched.clone() } else { fleet.clusters() };
+    let names = &FileNames::new(fleet, &args.file);
+    let see = async |file| match args.live {
+        Some(_) => OneFile::new(file, names, args).plan(console).await.map(Sighting::recorded),
+        None => Sighting::live(file, (&args.requests, args.hosts, &args.connection), console).await,
+    };
+    let stages = Rollout::survey(fleet, &files, see)?.stages.into_iter();
+    let (own, others): (Vec<_>, _) =
+        stages.partition(|it| touched.iter().any(|file| file.path == it.file.path));
+    let plans = own.iter().map(|stage| stage.plan.clone()).collect();
+    let (results, exit) = plan::report(&touched, plans, names, args, console)?;
+    let mut markdown = results.render(Format::Markdown, false);
+    if let Some(words) = job.warn_of_unknown_order(fleet, &args.file).filter(|_| !own.is_empty()) {
+        markdown = format!("{markdown}\n{}\n", alert("WARNING", &[words]));
+    }
+    Ok(Planned { own, others, markdown, exit })
+}
+
+/// The queue may merge a request with others that it was not planned with.
+fn check_queue(
+    number: u64,
+    planned: &Planned<'_>,
+    job: &Job,
+) -> Result<Option<(String, Exit)>, Finding> {
+    let commit = job.open_commit(number)?;
+    let comment = own_comment(&job.comments(number)?, job).map(|(_, comment)| comment);
+    let comment = comment.filter(|comment| comment.commit == commit).unwrap_or_default();
+    let is_unshown = |stage: &&Stage<'_>| {
+        let shown = shown_in(&comment, stage).zip(stage.target.seen.as_ref());
+        stage.differs() && !shown.is_some_and(|(shown, seen)| shown.covers(seen))
+    };
+    Ok(named(planned.own.iter().filter(is_unshown)).map(|files| {
+        let words = format!(
+            "In the queue, {files} would get a change that the comment of {} {number} has not shown. Once the requests before it are merged, update its branch, and review the new plan.",
+            job.noun
+        );
+        (words, Exit::Stale)
+    }))
+}
+
+/// Writes the comment. Returns why the request must not be merged, although its plans can be applied.
+fn comment_on(
+    number: u64,
+    planned: &mut Planned<'_>,
+    args: &args::Plan,
+    job: &Job,
+    console: Console,
+) -> Result<Option<(String, Exit)>, Finding> {
+    let notes = [waiting(planned, job)?, deleted(planned, args, job)?];
+    let mut posted = job.comments(number)?;
+    let (id, earlier) = own_comment(&posted, job).map(|(it, comment)| (it.id, comment)).unzip();
+    if planned.markdown.is_empty() {
+        planned.markdown = format!("This {} changes no cluster's file.\n", job.noun);
+        console.quote(&planned.markdown);
+        if id.is_none() && notes.iter().all(Option::is_none) {
+            return Ok(None);
+        }
+    }
+    let footer = format!("Planned for commit {} in {}.", job.request_commit, job.run_link());
+    let mut comment = Comment::new(
+        &job.name,
+        Some(&job.request_commit),
+        &format!("{}\n{footer}", planned.markdown),
+    );
+    notes.iter().flatten().for_each(|note| comment.add_note(note));
+    let earlier = earlier.unwrap_or_default();
+    // A plan that fails keeps what was shown before it, or the next one would have nothing to be compared with.
+    let shown = planned.own.iter().filter_map(|stage| {
+        let shown = stage
+            .shown()
+            .or_else(|| earlier.last_shown(position_of(&earlier, &stage.file.real_path)?));
+        position_of(&comment, &stage.file.real_path).zip(shown)
+    });
+    comment.set_shown(&shown.collect::<Vec<_>>());
+    job.summarize(&comment.to_string());
+
+    // A job that is slow, or is repeated, must replace neither the plan of a newer commit nor the one that was merged.
+    if job.open_commit(number)?.as_ref() != Some(&job.request_commit) {
+        job.annotate(
+            "warning",
+            &format!(
+                "The {} is closed, or has a newer commit. Its comment stays as it is.",
+                job.noun
+            ),
+        );
+        return Ok(None);
+    }
+    if let Some(notice) = notice(&planned.own, &earlier, &posted, job) {
+        job.write(number, None, &notice)?;
+        posted = job.comments(number)?;
+    }
+    job.write(number, id, &comment.to_string())?;
+    if job.reactions_change_time
+        && let Some((own, mut written)) = own_comment(&job.comments(number)?, job)
+        && !written.has_result()
+    {
+        written.written = Some(humantime::format_rfc3339_seconds(own.updated.0).to_string());
+        job.write(number, Some(own.id), &written.to_string())?;
+    }
+    let lacks_id = |stage: &&Stage<'_>| {
+        stage.shown().is_some_and(|it| it.is_change) && shown_in(&comment, stage).is_none()
+    };
+    if let Some(files) = named(planned.own.iter().filter(lacks_id)) {
+        let words = format!(
+            "The comment has no room for the plan of {files}, so the merge would not apply it. Split the {}.",
+            job.noun
+        );
+        return Ok(Some((words, Exit::Refused)));
+    }
+    check_approvals(number, &posted, job)
+}
+
+/// An edit of the comment notifies nobody, and no forge dismisses an approval for it.
+fn notice(own: &[Stage<'_>], earlier: &Comment, posted: &[Posted], job: &Job) -> Option<String> {
+    let is_same_commit = earlier.commit.as_ref() == Some(&job.request_commit);
+    let does_more = |stage: &&Stage<'_>| {
+        let Some(seen) =
+            stage.target.seen.as_ref().filter(|_| stage.shown().is_some_and(|it| it.is_change))
+        else {
+            return false;
+        };
+        // A changed base brings other files into the request, and its diff shows them.
+        let Some(position) = position_of(earlier, &stage.file.real_path) else { return false };
+        earlier.last_shown(position).map_or(is_same_commit, |it| {
+            (is_same_commit || it.footprint.is_some()) && it.is_exceeded_by(seen)
+        })
+    };
+    let files = named(own.iter().filter(does_more))?;
+    let ids: String = own.iter().filter_map(|stage| Some(stage.shown()?.id)).collect();
+    let marker = format!("{NOTICE}name={} plans={} -->", job.name, sha256(ids.as_bytes()));
+    // An earlier attempt may have ended between the two comments.
+    let planned_at = own_comment(posted, job).map(|(own, _)| own.updated);
+    let is_posted =
+        posted.iter().any(|it| it.body.starts_with(&marker) && Some(it.created) > planned_at);
+    let words = format!(
+        "**The plan for {files} now does more,** although the topology is the same: the cluster has changed."
+    );
+    let way_on = format!(
+        "Read the plan again. If you had approved this {}, approve it again, and then re-run the check.",
+        job.noun
+    );
+    (!is_posted).then(|| format!("{marker}\n{}\n", alert("WARNING", &[words, way_on])))
+}
+
+fn check_approvals(
+    number: u64,
+    posted: &[Posted],
+    job: &Job,
+) -> Result<Option<(String, Exit)>, Finding> {
+    let marker = format!("{NOTICE}name={} ", job.name);
+    let Some(notice) = posted.iter().rfind(|it| it.body.starts_with(&marker)) else {
+        return Ok(None);
+    };
+    let is_outdated =
+        job.approvals(number)?.into_iter().max().is_some_and(|last| last < notice.created);
+    let words = "The plan does more than when it was approved. Read it, approve again, and then re-run this check.";
+    Ok(is_outdated.then(|| (words.to_owned(), Exit::Stale)))
+}
+
+/// The merged changes that the run after this request would apply, or stop at.
+fn waiting(planned: &mut Planned<'_>, job: &Job) -> Result<Option<String>, Finding> {
+    let (mut reviews, mut lines, mut applies) = (Reviews::new(job, &job.base)?, Vec::new(), false);
+    let others = planned.others.iter_mut().filter(|stage| !stage.target.is_settled());
+    let stages = planned.own.iter_mut().map(|it| (it, true)).chain(others.map(|it| (it, false)));
+    for (stage, is_own) in stages {
+        let found = reviews.of(stage.file)?;
+        let is_change = |shown: &Option<Shown>| shown.as_ref().is_some_and(|shown| shown.is_change);
+        let place =
+            found.iter().filter(|(it, _)| is_change(&it.shown)).find_map(|(_, place)| *place);
+        stage.target.reviews = found.into_iter().map(|(review, _)| review).collect();
+        let Some(request) = place.map(|place| format!("{}{}", job.sign, place.number)) else {
+            continue;
+        };
+        let what = match stage.target.verdict() {
+            _ if is_own && !stage.target.waits() => continue,
+            _ if is_own => format!(
+                "the plan here includes the change of {request}, which may still wait. If this request undoes a part of that change, plan again after its rollout"
+            ),
+            Verdict::Apply => format!("the next run also applies the change of {request}"),
+            Verdict::Stop(_) => format!(
+                "the rollout of {request} has not got past this cluster, which holds back all after it"
+            ),
+            Verdict::Pass | Verdict::Done | Verdict::Wait => continue,
+        };
+        applies |= stage.target.verdict() == Verdict::Apply;
+        lines.push((is_own, format!("- {}: {what}.", span(&stage.file.path.to_string_lossy()))));
+    }
+    lines.sort_by_key(|(is_own, _)| *is_own);
+    let more = lines
+        .len()
+        .checked_sub(WAITING + 1)
+        .map(|more| format!("- And {} more clusters.", more + 1));
+    let list: Vec<_> = lines.into_iter().take(WAITING).map(|(_, line)| line).chain(more).collect();
+    let matters = !list.is_empty() && (applies || !planned.own.is_empty());
+    Ok(matters.then(|| {
+        alert("IMPORTANT", &["**Merged changes that still wait**".to_owned(), list.join("\n")])
+    }))
+}
+
+/// A cluster still has a file if another one is planned for a member that the deleted file has.
+fn deleted(planned: &Planned<'_>, args: &args::Plan, job: &Job) -> Result<Option<String>, Finding> {
+    let diff =
+        "--literal-pathspecs diff --name-only --relative --find-renames=100% --diff-filter=D -z";
+    let diff = diff.split(' ').chain([&job.base, "HEAD", "--"]).map(OsStr::new);
+    let names =
+        job.git(&diff.chain(args.file.iter().map(|path| path.as_os_str())).collect::<Vec<_>>())?;
+    let members =
+        planned.own.iter().flat_map(|stage| &stage.plan).flat_map(|plan| &plan.base.members);
+    let mut files = Vec::new();
+    for name in names.split(|byte| *byte == 0).map(OsStr::from_bytes) {
+        let file = name.to_string_lossy().into_owned();
+        if is_yaml(name.as_ref()) || name.as_bytes().ends_with(b".json") {
+            let text = job.git(&["show".as_ref(), format!("{}:./{file}", job.base).as_ref()])?;
+            let text = String::from_utf8_lossy(&text);
+            let is_planned =
+                members.clone().flat_map(|it| &it.peer_urls).any(|url| text.contains(url.as_str()));
+            let has_members = ["members:", "members\":"].iter().any(|key| text.contains(key));
+            files.extend((has_members && !is_planned).then_some(file));
+        }
+    }
+    let words = "A cluster without a file keeps running, and is no longer checked. To destroy it, use the manual run before you merge.";
+    Ok((!files.is_empty())
+        .then(|| alert("WARNING", &[format!("**Deleted:** {}", spans(&files)), words.to_owned()])))
+}
+
+fn own_comment(posted: &[Posted], job: &Job) -> Option<(Posted, Comment)> {
+    let mut all = posted.iter().filter_map(|it| Some((it.clone(), Comment::parse(&it.body)?)));
+    all.find(|(_, comment)| comment.name == job.name)
+}
+
+fn shown_in(comment: &Comment, stage: &Stage<'_>) -> Option<Shown> {
+    comment.shown(position_of(comment, &stage.file.real_path)?)
+}
+
+fn named<'s>(stages: impl Iterator<Item = &'s Stage<'s>>) -> Option<String> {
+    let files: Vec<_> =
+        stages.map(|stage| stage.file.path.to_string_lossy().into_owned()).collect();
+    (!files.is_empty()).then(|| spans(&files))
+}

@@ -1,0 +1,62 @@
+//! The order of a rollout, which a repository writes once.
+
+use std::path::{Path, PathBuf};
+
+use crate::base::finding::Finding;
+use crate::cli::file;
+use crate::cli::fleet::{FleetFile, in_resolved_folder, resolved};
+use crate::report::code;
+
+const NAME: &str = "etcdplan-order.txt";
+
+/// Files and folders, one on each line, relative to the file that lists them.
+pub(in crate::cli) struct Order {
+    file: PathBuf,
+    pub(in crate::cli) paths: Vec<PathBuf>,
+}
+
+impl Order {
+    /// Reads the nearest order in this folder or above it, within the repository.
+    pub(super) fn find(path: &Path) -> Result<Option<Self>, Finding> {
+        for folder in resolved(path).ancestors() {
+            let file = folder.join(NAME);
+            if file.is_file() {
+                let text = String::from_utf8_lossy(&file::read(&file)?).into_owned();
+                let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+                let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+                let paths = lines.map(|line| in_resolved_folder(&folder.join(line))).collect();
+                return Ok(Some(Self { file, paths }));
+            }
+            if folder.join(".git").exists() {
+                break;
+            }
+        }
+        Ok(None)
+    }
+
+    /// The number of the first line that has this file.
+    pub(in crate::cli) fn position(&self, file: &FleetFile) -> Option<usize> {
+        let own = in_resolved_folder(&file.path);
+        self.paths.iter().position(|path| own.starts_with(path) || own.starts_with(resolved(path)))
+    }
+
+    /// A misspelt line must not put staging behind production.
+    pub(super) fn check_has(&self, file: &FleetFile) -> Result<(), Finding> {
+        if self.position(file).is_some() {
+            return Ok(());
+        }
+        let message = format!("{} has no place in the order", code(file.path.display()));
+        let here = resolved(".".as_ref());
+        let order = code(self.file.strip_prefix(here).unwrap_or(&self.file).display());
+        Err(Finding::error("E0143", message).help(format!("add the file or its folder to {order}")))
+    }
+
+    /// Sorted by name, `prod` comes before `staging`.
+    pub(super) fn is_missing(folder: &Path) -> Finding {
+        let message =
+            format!("the order of the subfolders of {} is unknown", code(folder.display()));
+        let file = code(folder.join(NAME).display());
+        Finding::error("E0143", message)
+            .help(format!("list them in {file}, one on each line, or name each of them in turn"))
+    }
+}

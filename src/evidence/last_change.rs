@@ -1,0 +1,30 @@
+//! What a cluster remembers of the last change of its topology, whoever has applied it.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::member::MemberId;
+
+/// A part of the record of the last apply. Upkeep and recoveries leave it as it is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LastChange {
+    /// The plan that was applied.
+    #[serde(rename = "planID")]
+    pub plan_id: String,
+    /// The digest of its topology, as the change id covers it.
+    pub topology: String,
+    /// Whether every step was done, and the members then had the same data and the right version.
+    pub finished: bool,
+    /// The members that were down before the first attempt at that topology.
+    pub down_before: BTreeSet<MemberId>,
+}
+
+impl LastChange {
+    /// A short word that differs whenever an apply has begun or finished.
+    pub fn stamp(last: Option<&Self>) -> String {
+        let Some(Self { plan_id, finished, .. }) = last else { return "none".to_owned() };
+        plan_id.chars().take(7).chain([if *finished { 'f' } else { 'u' }]).collect()
+    }
+}

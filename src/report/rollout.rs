@@ -1,0 +1,146 @@
+//! What a rollout will do, as a table, and what it has done, as a list in Markdown.
+
+use crate::base::exit_code::Exit;
+use crate::base::text::{Text, shortened};
+use crate::report::markdown::inline;
+use crate::report::overview::{self, Overview};
+use crate::report::text::{STRONG, paragraph, table};
+use crate::report::{Depth, Planned, Reader, code};
+use crate::rollout::decision::{Cause, Verdict};
+
+/// How many warnings a result has, and about how many bytes of names in one line. A comment has little room left.
+const WARNINGS: usize = 6;
+const LINE: usize = 200;
+
+/// How a rollout has left one cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Row {
+    pub file: String,
+    pub verdict: Verdict,
+    /// Whether it differs from its file.
+    pub differs: bool,
+    pub trouble: Option<Text>,
+    pub turn: Option<Turn>,
+}
+
+/// How the apply of one cluster has ended.
+#[derive(Clone, Debug)]
+pub(crate) struct Turn {
+    pub exit: Exit,
+    pub has_applied: bool,
+    pub has_destroyed: bool,
+    /// Why the change is not complete.
+    pub reason: Option<Text>,
+    /// The titles of the steps that a run has left.
+    pub steps_left: Vec<String>,
+    /// Those that no reviewer has seen, or that name work.
+    pub warnings: Vec<Text>,
+}
+
+impl Row {
+    pub(crate) fn has_applied(&self) -> bool {
+        self.turn.as_ref().is_some_and(|turn| turn.has_applied)
+    }
+
+    fn stop(&self) -> Option<String> {
+        let Verdict::Stop(cause) = self.verdict else { return None };
+        let why = match cause {
+            Cause::Unreviewed => "no comment of a merged request shows its plan".to_owned(),
+            Cause::Changed => "it or its file has changed since the review".to_owned(),
+            Cause::FailedBefore => "its apply has failed in another run".to_owned(),
+            Cause::Outdated => "a newer commit has changed it, or a cluster before it".to_owned(),
+            Cause::Unseen | Cause::Refused | Cause::Failed | Cause::Unwell => {
+                self.trouble.as_ref().map_or("its change is not complete".to_owned(), words)
+            }
+        };
+        let place = if self.has_applied() { "after" } else { "at" };
+        Some(format!("- **Stopped {place}** {}: {why}", span(&self.file)))
+    }
+
+    /// What is wrong with a cluster that holds nothing back.
+    fn drift(&self) -> Option<String> {
+        let differs = self
+            .differs
+            .then(|| "it differs from its file, and no reviewed change waits".to_owned());
+        let what = differs.or_else(|| self.trouble.as_ref().map(words));
+        what.filter(|_| matches!(self.verdict, Verdict::Pass | Verdict::Done))
+    }
+}
+
+/// `earlier` are the files that an earlier attempt has applied.
+pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
+    let files = |is_meant: fn(&Row) -> bool| {
+        rows.iter().filter(move |row| is_meant(row)).map(|row| &row.file)
+    };
+    let is_new = |file: &&String| !earlier.contains(file);
+    let turns = || rows.iter().filter_map(|row| Some((&row.file, row.turn.as_ref()?)));
+    let had_nothing =
+        |row: &Row| row.verdict == Verdict::Done && !row.has_applied() && !row.differs;
+    let lists: [(&str, Vec<&String>); 4] = [
+        ("Its steps that are not done", turns().flat_map(|(_, turn)| &turn.steps_left).collect()),
+        ("Applied", earlier.iter().chain(files(Row::has_applied).filter(is_new)).collect()),
+        ("Nothing left to do", files(had_nothing).filter(is_new).collect()),
+        ("Not started", files(|row| row.verdict == Verdict::Wait).collect()),
+    ];
+    let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
+    let mut lines: Vec<_> = rows.iter().filter_map(Row::stop).collect();
+    lines.extend(lists.map(|(title, names)| format!("- {title}: {}", spans(names))));
+    let warnings = warnings(rows);
+    lines.extend(warnings.iter().take(WARNINGS).map(|warning| format!("- {warning}")));
+    let more = warnings.len().saturating_sub(WARNINGS);
+    lines.extend((more > 0).then(|| format!("- The log has {more} more warnings.")));
+    lines.join("\n")
+}
+
+/// The warnings of the applies, and then the drift.
+pub(crate) fn warnings(rows: &[Row]) -> Vec<String> {
+    let of_turns = rows.iter().flat_map(|row| {
+        row.turn.iter().flat_map(|turn| &turn.warnings).map(move |it| (row, words(it)))
+    });
+    let all = of_turns.chain(rows.iter().filter_map(|row| Some((row, row.drift()?))));
+    all.map(|(row, what)| format!("Warning for {}: {what}", span(&row.file))).collect()
+}
+
+/// Any text as a code span, in which nothing is markup or a mention.
+pub(crate) fn span(name: &str) -> String {
+    inline(&code(shortened(name, LINE)).into())
+}
+
+/// As many names as fit into a few lines, and the number of the others.
+pub(crate) fn spans<'n>(names: impl IntoIterator<Item = &'n String>) -> String {
+    let (mut shown, mut more) = (Vec::<String>::new(), 0);
+    for name in names {
+        if shown.concat().len() < LINE {
+            shown.push(span(name));
+        } else {
+            more += 1;
+        }
+    }
+    shown.join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
+}
+
+/// A coloured box.
+pub(crate) fn alert(kind: &str, paragraphs: &[String]) -> String {
+    let paragraphs: Vec<_> = paragraphs.iter().filter(|it| !it.is_empty()).cloned().collect();
+    let text = format!("[!{kind}]\n{}", paragraphs.join("\n\n"));
+    text.lines()
+        .map(|line| format!("> {line}").trim_end().to_owned())
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+fn words(text: &Text) -> String {
+    inline(&shortened(text.as_str(), LINE).into())
+}
+
+/// The table of several clusters, and what their plans come to.
+pub(crate) fn overview(files: &[Planned]) -> String {
+    let overview = Overview::new(files, Reader::Operator);
+    let mut clusters =
+        overview::table(overview.clusters().map(|it| (it, it.row(Some(0)))).collect());
+    // The plans above have no numbers.
+    clusters.columns.pop();
+    clusters.rows.iter_mut().for_each(|row| drop(row.cells.pop()));
+    let headline = paragraph("", STRONG, &overview.headline());
+    format!("\n{}\n\n{}\n", table(&clusters, Depth::Normal).join("\n"), headline.join("\n"))
+}

@@ -1,0 +1,15 @@
+//! A rollout: the reviewed changes of several clusters, one cluster after the other.
+//!
+//! ```text
+//! git ──────> the requests that have touched each file ─┐
+//! clusters ─> each plan, its health, its last change ───┼─ decide ─> for each cluster: pass, apply, or stop and say why
+//! comments ─> what was shown, and what is done ─────────┘
+//! ```
+//!
+//! Nothing is replayed. Every run compares what is wanted with what is there, so a run that was dropped, or a result
+//! that was not written, is no special case. `docs/ci.md` has the five invariants, and `tests/fast/rollouts.rs` explores
+//! them. Nothing here does I/O.
+
+pub(crate) mod comment;
+pub(crate) mod decision;
+pub(crate) mod footprint;

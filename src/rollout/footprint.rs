@@ -1,0 +1,61 @@
+//! What a change id covers, short enough for a comment.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde_json::json;
+
+use crate::base::text::sha256;
+use crate::evidence::reviewed_scope::{CHANGE_ID_LENGTH, Scope};
+
+/// The topology's digest is as long as an id. So an author cannot choose the effects, and short digests do for them.
+const EFFECT_LENGTH: usize = 6;
+
+/// The [`Scope`] of a plan, in digests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Footprint {
+    /// The digest of the topology.
+    pub topology: String,
+    /// How many voters can be lost at the worst moment.
+    pub can_lose: i64,
+    /// What is done, in which cluster, and to which old values.
+    pub effects: BTreeSet<String>,
+}
+
+impl Footprint {
+    /// Whether `rest` does nothing that this change does not do, and is no less safe, as in [`Scope::covers`].
+    pub fn covers(&self, rest: &Self) -> bool {
+        self.topology == rest.topology
+            && self.effects.is_superset(&rest.effects)
+            && self.can_lose <= rest.can_lose
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.split(':');
+        let (topology, can_lose) = (parts.next()?.to_owned(), parts.next()?.parse().ok()?);
+        Some(Self { topology, can_lose, effects: parts.map(str::to_owned).collect() })
+    }
+}
+
+impl From<&Scope> for Footprint {
+    fn from(scope: &Scope) -> Self {
+        let old_values =
+            scope.old_values.0.iter().flat_map(|(id, values)| {
+                values.iter().map(move |old| json!((id, old)).to_string())
+            });
+        let effects = scope.effects.iter().cloned().chain(old_values);
+        let digest = |effect| sha256(json!((scope.cluster, effect)).to_string().as_bytes());
+        Self {
+            topology: scope.file.chars().take(CHANGE_ID_LENGTH).collect(),
+            can_lose: scope.min_can_lose,
+            effects: effects.map(|it| digest(it).chars().take(EFFECT_LENGTH).collect()).collect(),
+        }
+    }
+}
+
+impl fmt::Display for Footprint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.topology, self.can_lose)?;
+        self.effects.iter().try_for_each(|effect| write!(f, ":{effect}"))
+    }
+}

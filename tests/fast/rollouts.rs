@@ -1,0 +1,182 @@
+//! Explores the rollout: every state that three clusters and three commits can reach, with one mishap on the way.
+//!
+//! Any run may start at any moment, and again, or never: that covers dropped, rejected and repeated runs. The invariants
+//! are those of `docs/ci.md`. They are judged by the world, and never by the comments' memory.
+
+mod job;
+mod world;
+
+use std::collections::{HashMap, VecDeque};
+use std::ops::Range;
+
+use etcdplan::internal::Cause;
+
+use job::{Judge, Mishap, Rule};
+use world::{CLUSTERS, Edit, Sum, World};
+
+const ONE_JOB: &[Range<usize>] = &[CLUSTERS];
+const TWO_JOBS: &[Range<usize>] = &[0..2, 2..3];
+
+/// Bit 0 is dev, and bit 2 is production.
+const EDITS: [Edit; 5] = [
+    Edit::Change(0b111),
+    Edit::Change(0b100),
+    Edit::Remark(0b010),
+    Edit::Remark(0b100),
+    Edit::Revert(0b010),
+];
+
+type Successors = Vec<(String, Result<World, &'static str>)>;
+
+/// Returns the number of states, or the invariant that is broken and the shortest story that breaks it.
+fn explore(
+    jobs: &'static [Range<usize>],
+    mishaps: u8,
+    without: Option<Rule>,
+) -> Result<usize, String> {
+    let (mut judge, start) = (Judge::new(jobs, without), World { mishaps, ..World::default() });
+    let mut reached: HashMap<World, Option<(World, String)>, Sum> = HashMap::default();
+    reached.insert(start, None);
+    let mut queue = VecDeque::from([start]);
+    while let Some(world) = queue.pop_front() {
+        let mut next = successors(&world, &mut judge);
+        next.extend(
+            way_on(world, &mut judge)
+                .err()
+                .map(|why| ("the printed way is followed".into(), Err(why))),
+        );
+        for (event, after) in next {
+            let after = after.map_err(|why| {
+                let earlier =
+                    std::iter::successors(reached[&world].as_ref(), |(it, _)| reached[it].as_ref());
+                let mut story: Vec<_> = earlier.map(|(_, event)| event.as_str()).collect();
+                story.reverse();
+                format!("{why}\n{}\n{event}", story.join("\n"))
+            })?;
+            reached.entry(after).or_insert_with(|| {
+                queue.push_back(after);
+                Some((world, event))
+            });
+        }
+    }
+    Ok(reached.len())
+}
+
+fn successors(world: &World, judge: &mut Judge) -> Successors {
+    let mut all = Successors::new();
+    let mut add = |event: String, after: Option<Result<World, &'static str>>| {
+        all.extend(after.filter(|after| *after != Ok(*world)).map(|after| (event, after)));
+    };
+    let unlucky = world.mishaps.checked_sub(1).map(|mishaps| World { mishaps, ..*world });
+    // The first commit is the change that the others meet.
+    for edit in &EDITS[..if world.commits == 0 { 1 } else { EDITS.len() }] {
+        add(format!("a request is planned and approved: {edit:?}"), world.opened(*edit).map(Ok));
+        add(format!("a direct push: {edit:?}"), unlucky.and_then(|it| it.pushed(*edit)).map(Ok));
+        add(
+            format!("another request is merged first: {edit:?}"),
+            unlucky.and_then(|it| it.overtaken(*edit)).map(Ok),
+        );
+    }
+    if world.request.is_some() {
+        add("the request is planned again".into(), Some(Ok(world.planned_again(judge))));
+        add("the request is approved again".into(), Some(Ok(world.approved())));
+        add("the queue merges the request".into(), world.queued(judge));
+        add("the request is merged without the queue".into(), world.merged().map(Ok));
+    }
+    for run in 0..world.commits {
+        for job in
+            (0..judge.jobs.len()).filter(|job| *job == 0 || world.history[run].is_first_job_green)
+        {
+            let ran = judge.run(*world, run, job, None);
+            let applied = ran.iter().flat_map(|ran| ran.applied.clone());
+            let mishaps = applied.flat_map(|at| [Mishap::StepFails(at), Mishap::MemberDies(at)]);
+            for mishap in mishaps.chain([Mishap::ResultIsLost]) {
+                let after =
+                    unlucky.map(|it| judge.run(it, run, job, Some(mishap)).map(|ran| ran.world));
+                let matters = |after: &Result<World, _>| {
+                    after.map(|it| World { mishaps: world.mishaps, ..it })
+                        != ran.as_ref().map(|it| it.world).map_err(|why| *why)
+                };
+                add(format!("job {job} of run {run}: {mishap:?}"), after.filter(matters));
+            }
+            add(format!("job {job} of run {run}"), Some(ran.map(|ran| ran.world)));
+        }
+    }
+    for index in CLUSTERS {
+        add(format!("cluster {index} is repaired"), Some(Ok(world.repaired(index))));
+        add(format!("cluster {index} drifts"), unlucky.map(|it| Ok(it.drifted(index))));
+        add(format!("cluster {index} cannot be reached"), unlucky.map(|it| Ok(it.cut_off(index))));
+        let by_hand = unlucky.filter(|it| it.differs(index) && !it.clusters[index].is_cut_off);
+        add(
+            format!("cluster {index} gets a manual run"),
+            by_hand.map(|it| Ok(it.applied_by_hand(index))),
+        );
+    }
+    all
+}
+
+/// Does what each red result says, until the newest run is green.
+fn way_on(mut world: World, judge: &mut Judge) -> Result<(), &'static str> {
+    let Some(run) = world.commits.checked_sub(1) else { return Ok(()) };
+    for job in 0..judge.jobs.len() {
+        let mut stops = Vec::new();
+        loop {
+            let ran = judge.run(world, run, job, None)?;
+            let Some((index, cause)) = ran.stop else {
+                world = ran.world;
+                break;
+            };
+            if stops.contains(&(index, cause)) {
+                return Err("Honest: the way on leads back to the same stop");
+            }
+            stops.push((index, cause));
+            world = match cause {
+                Cause::Unreviewed | Cause::Changed => ran.world.applied_by_hand(index),
+                _ => ran.world.repaired(index),
+            };
+        }
+    }
+    Ok(())
+}
+
+fn assert_holds(jobs: &'static [Range<usize>], mishaps: u8) {
+    let states = explore(jobs, mishaps, None).unwrap_or_else(|story| panic!("{story}"));
+    println!("{states} states");
+    assert!(states > 10_000, "{states}");
+}
+
+#[test]
+fn one_job_keeps_the_invariants() {
+    assert_holds(ONE_JOB, 1);
+}
+
+#[test]
+fn a_job_for_each_environment_keeps_the_invariants() {
+    assert_holds(TWO_JOBS, 1);
+}
+
+#[test]
+#[ignore = "many: it needs a release build"]
+fn two_mishaps_keep_the_invariants() {
+    assert_holds(ONE_JOB, 2);
+    assert_holds(TWO_JOBS, 2);
+}
+
+#[test]
+fn each_invariant_fails_without_its_rule() {
+    let rules = [
+        (Rule::OnlyWhatWasShown, ONE_JOB, 1, "Reviewed"),
+        (Rule::ALargerPlanNeedsAnApproval, ONE_JOB, 1, "Reviewed"),
+        (Rule::AStopHoldsTheRest, ONE_JOB, 1, "In order"),
+        (Rule::OlderReviewsCount, ONE_JOB, 1, "In order"),
+        (Rule::EarlierJobsCount, TWO_JOBS, 1, "In order"),
+        (Rule::NewerCommitsCount, ONE_JOB, 0, "Current"),
+        (Rule::AReviewIsUsedUp, ONE_JOB, 1, "Once"),
+        (Rule::ThePushMustArrive, ONE_JOB, 1, "Honest"),
+        (Rule::TheQueueChecks, ONE_JOB, 1, "Honest"),
+    ];
+    for (rule, jobs, mishaps, invariant) in rules {
+        let story = explore(jobs, mishaps, Some(rule)).expect_err(&format!("{rule:?}"));
+        assert!(story.starts_with(invariant), "{rule:?}: {story}");
+    }
+}

@@ -1,0 +1,59 @@
+//! `apply` for several clusters.
+
+use serde_json::Value;
+use support::Program;
+
+use crate::commands::raise_alarm;
+use crate::desk::Desk;
+
+/// Two clusters, each with a file that replaces one member.
+struct Fleet([Desk; 2]);
+
+impl Fleet {
+    fn new() -> Self {
+        let program = Program::all().pop().unwrap();
+        let desks = [(); 2].map(|()| Desk::with_sandbox(&program));
+        for desk in &desks {
+            desk.replace("next.yaml", "infra3");
+        }
+        Self(desks)
+    }
+
+    fn run(&self, command: &str, code: i32) -> Vec<Value> {
+        let files = self.0.each_ref().map(|desk| desk.folder.path().join("sandbox/next.yaml"));
+        let line =
+            format!("{command} --format json -f {} -f {}", files[0].display(), files[1].display());
+        let output = self.0[0].command(&line).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{}", String::from_utf8_lossy(&output.stderr));
+        let lines = String::from_utf8(output.stdout).unwrap();
+        lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+
+    fn ids(&self) -> Vec<String> {
+        self.run("plan", 0)
+            .iter()
+            .map(|plan| plan["changeID"].as_str().unwrap().to_owned())
+            .collect()
+    }
+
+    fn apply(&self, ids: &[String], code: i32) -> Vec<Value> {
+        let results = self.run(&format!("apply --yes --expect {}", ids.join(",")), code);
+        results.iter().map(|result| result["outcome"].clone()).collect()
+    }
+}
+
+#[tokio::test]
+async fn a_rollout_changes_only_what_was_shown_and_stops_at_a_cluster_that_is_not_well() {
+    let fleet = Fleet::new();
+    let ids = fleet.ids();
+    assert_eq!(fleet.apply(&[ids[0].clone(), "0".repeat(32)], 4), ["notReached", "stale"]);
+
+    let first = &fleet.0[0];
+    first.run("apply -f sandbox/next.yaml --yes", 0);
+    raise_alarm(&first.client_url(0)).await;
+    assert_eq!(fleet.apply(&ids, 3), ["refused", "notReached"]);
+
+    first.run("apply -f sandbox/next.yaml --yes --free-space", 0);
+    assert_eq!(fleet.apply(&ids, 0), ["unchanged", "applied"]);
+    assert_eq!(fleet.apply(&ids, 0), ["unchanged", "unchanged"]);
+}
