@@ -154,7 +154,6 @@ impl Judge {
         let reviews = reviews.into_iter().flatten().map(|(plan, has_stopped_this_run)| {
             let plan = plan.map(|plan| Plan {
                 from: if self.has(Rule::OnlyWhatWasShown) { plan.from } else { !plan.to },
-                is_older_than_record: plan.is_older_than_record && self.has(Rule::AReviewIsUsedUp),
                 ..plan
             });
             Review {
@@ -163,7 +162,11 @@ impl Judge {
                 ..Review::default()
             }
         });
-        let seen = (!cluster.is_cut_off).then(|| cluster.seen(file));
+        let mut seen = (!cluster.is_cut_off).then(|| cluster.seen(file));
+        // Only the record's end is hidden. Its stamp also says which members a change has cost, which is another rule.
+        if let Some(last) = seen.as_mut().and_then(|seen| seen.last_change.as_mut()) {
+            last.finished &= self.has(Rule::AReviewIsUsedUp);
+        }
         Target { seen, reviews: reviews.collect(), is_in_push, is_outdated, has_failed }
     }
 }
