@@ -133,7 +133,12 @@ async fn a_full_learner_is_replaced() {
     let stage = with_small_quota(&newest(), "m2 m3 m4");
     stage.write("m2 m3 m4 m5");
     set_quota(&stage, 8 * MIB);
-    stage.edit(|file| file["members"][3]["role"] = "learner".into());
+    // The members' files differ in size, by when each has committed. With a smaller quota, the learner is always the full one.
+    stage.edit(|file| {
+        file["members"][3]["role"] = "learner".into();
+        file["members"][3]["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] =
+            (6 * MIB).to_string().into();
+    });
     stage.run("apply -f test.yaml --yes", 0);
     fill(&stage, |_| "large".to_owned()).await;
     let told = stage.run("apply -f test.yaml --free-space --yes", 5);
