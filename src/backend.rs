@@ -26,7 +26,7 @@ use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::action::{Action, MemberCall};
-use crate::cluster::member::{ClusterId, MemberId};
+use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::AlarmKind;
 use crate::etcd::LockAttempt;
@@ -114,8 +114,15 @@ pub trait Etcd: Clock + Sized {
     /// A client that also asks at these URLs, and knows these members, which may be unable to list themselves.
     fn for_lost_cluster(&self, lost: &Observation, more: &Urls) -> Result<Self, Finding>;
 
-    /// Observes all members once.
-    fn look(&self) -> impl Future<Output = Result<Observation, Vec<Finding>>>;
+    /// Asks all members once.
+    fn ask_members(&self) -> impl Future<Output = Result<Observation, Vec<Finding>>>;
+
+    /// Observes the cluster. A record that waits on this machine counts as written.
+    fn look(&self) -> impl Future<Output = Result<Observation, Vec<Finding>>> {
+        Box::pin(async {
+            Ok(keys::last_apply::with_deferred(self, self.ask_members().await?).await)
+        })
+    }
 
     /// What the members reported about their databases in the last observation.
     fn databases(&self) -> Databases;
@@ -222,10 +229,10 @@ pub trait Etcd: Clock + Sized {
         has_quorum: bool,
     ) -> impl Future<Output = Result<BTreeMap<String, Vec<u8>>, String>>;
 
-    /// Writes a key. The error is etcd's message.
+    /// Writes a key, unless this client has taken the lock and lost it. The error is etcd's message.
     fn write_key(&self, key: &str, value: &str) -> impl Future<Output = Result<(), String>>;
 
-    /// Deletes a key. The error is etcd's message.
+    /// Deletes a key, on the same condition. The error is etcd's message.
     fn delete_key(&self, key: &str) -> impl Future<Output = Result<(), String>>;
 
     /// The writes that wait on this machine for a cluster.
@@ -292,6 +299,9 @@ pub trait Hosts {
         &mut self,
         plan: &Document,
     ) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
+
+    /// The quota that each start will run with, as far as that check has found it in the hosts' settings.
+    fn next_quotas(&self) -> BTreeMap<Name, Size>;
 
     /// Whether that check has found no room to keep the data of this member beside that of its successor.
     fn lacks_room_to_keep(&self, member: MemberId) -> bool;

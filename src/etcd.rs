@@ -99,6 +99,8 @@ struct ClientState {
     /// The member endpoints from the last observation. The leader comes first, because it renews a lease
     /// without forwarding the request. The healthy members follow.
     endpoints: Vec<Url>,
+    /// From taking the lock until releasing it, even if the lease has expired.
+    lease_of_lock: Option<i64>,
     /// The members of the last observation.
     members: Vec<PbMember>,
     /// What the members reported about their databases in the last observation.

@@ -4,6 +4,7 @@ pub use crate::apply::run::{Observed, Run};
 pub use crate::apply::run_loop::{Environment, run_plan};
 pub use crate::diagnosis::outage::{HostEvidence, host_problems};
 pub use crate::diagnosis::{diagnose, large_wal, members_differ};
+pub use crate::etcd::lock::LOCK_IS_LOST;
 pub use crate::evidence::comparison::Comparison;
 pub use crate::evidence::databases::{Databases, LeastFree};
 pub use crate::evidence::examination::Examination;

@@ -109,7 +109,8 @@
 //! | | Which members restart for their settings? | `plan/host_settings/sync.rs`, `plan/host_settings/recorded.rs` |
 //! | safety | How many voters may fail during a step? | `safety/quorum.rs` |
 //! | | What does a defragmentation do to the quorum? | `safety/defragmentation.rs` |
-//! | | Does the database fit each quota, and is unseen data kept? | `plan/quotas.rs`, `plan/wipe_or_keep_data.rs` |
+//! | | Does the database fit the quota of a start? | `safety/quota.rs`; `plan/quotas.rs` finds both |
+//! | | Is unseen data kept? | `plan/wipe_or_keep_data.rs` |
 //! | | Which certificates block a restart? | `safety/certificates.rs` |
 //! | | Which bugs of etcd are known, and which flags are gone? | `safety/known_bugs.rs`, `config/removed_flags.rs` |
 //! | progress | Is a step done? | `plan/progress/done.rs` |

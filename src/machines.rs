@@ -30,15 +30,16 @@ pub mod script;
 mod ssh;
 mod subprocess;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
 
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::member::MemberId;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::HostStates;
 use crate::evidence::disks::DiskInspections;
@@ -75,6 +76,8 @@ pub struct Machines {
     secrets: Secrets,
     /// The members whose data must be deleted to make room for their successors, as the last check has found.
     pub(crate) without_room: BTreeSet<MemberId>,
+    /// The quota that each start will run with, by the last check of the hosts.
+    pub(crate) next_quotas: BTreeMap<Name, Size>,
 }
 
 /// How a login to a host reaches the operator.
@@ -108,6 +111,7 @@ impl Machines {
             folder: folder.to_owned(),
             secrets: Secrets::default(),
             without_room: BTreeSet::new(),
+            next_quotas: BTreeMap::new(),
         })
     }
 

@@ -19,6 +19,7 @@ mod known_bugs;
 mod leader_handover;
 mod next_leader;
 mod quorum;
+mod quota;
 mod trusted_data;
 mod v2_keys;
 mod versions;
@@ -39,6 +40,7 @@ pub(crate) use compact_and_disarm::alarm_is_back;
 pub(crate) use evidence::NamedEvidence;
 pub(crate) use known_bugs::{of_target as known_bugs_of_target, of_version as known_bugs_of};
 pub use quorum::missed_floor;
+pub(crate) use quota::{NextQuota, Situation};
 pub(crate) use trusted_data::Trust;
 pub use versions::unreachable_version;
 pub(crate) use versions::{can_downgrade, goes_back};
@@ -127,6 +129,7 @@ const RULES: &[Rule] = &[
 /// rules first, and its evidence is then read again.
 const EVIDENCE_RULES: &[Rule] = &[
     certificates::member_can_come_back,
+    quota::database_fits,
     leader_handover::next_leader_reaches_everyone,
     install_hook::none_has_failed,
     v2_keys::none_block_the_upgrade,

@@ -15,7 +15,7 @@ use crate::cluster::op::{Channel, Op};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2;
 use crate::gather::look::look_past_silence;
-use crate::gather::remains::client_urls_to_ask;
+use crate::gather::remains::{add_disks, client_urls_to_ask};
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::progress::stale::disks::check_disks;
@@ -69,9 +69,7 @@ pub async fn check_before_first_step(
         plan.check_advice(&plan.base, &mut refusals);
         refusals
     })?;
-    if age == PlanAge::Saved {
-        warnings.extend(check_certificates(plan, cluster).await?);
-    }
+    warnings.extend(judge_starts(plan, age, cluster, hosts).await?);
     warnings
         .retain(|warning| !plan.findings.contains(warning) && !by_todays_rules.contains(warning));
     if plan.goal().has_backup {
@@ -90,7 +88,7 @@ pub async fn prepare_recovery(
     cluster: &impl Etcd,
     hosts: &impl Hosts,
     notices: &mut impl Notices,
-) -> Result<BTreeSet<Name>, Finding> {
+) -> Result<BTreeSet<Name>, Vec<Finding>> {
     if !plan.is_recovery() {
         return Ok(BTreeSet::new());
     }
@@ -98,7 +96,7 @@ pub async fn prepare_recovery(
     let down = tokio::select! {
         biased;
         down = check_disks_and_upload(plan, cluster, hosts, notices) => down?,
-        () = deadline.passed(cluster) => return Err(out_of_time()),
+        () = deadline.passed(cluster) => return Err(out_of_time().into()),
     };
     options.timeout = deadline.time_left(cluster);
     Ok(down)
@@ -109,19 +107,24 @@ async fn check_disks_and_upload(
     cluster: &impl Etcd,
     hosts: &impl Hosts,
     notices: &mut impl Notices,
-) -> Result<BTreeSet<Name>, Finding> {
+) -> Result<BTreeSet<Name>, Vec<Finding>> {
     let remains = hosts.inspect_disks(&plan.topology).await;
     hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
     let what = "whether the data has changed since this plan was made";
     notices.warn(remains.unchecked(&plan.topology, what).as_slice());
     check_disks(plan, remains.disks())?;
+    let down = remains.down().collect();
+    let mut seen = Recording::from(plan.base.clone());
+    add_disks(&mut seen.evidence.remains, remains);
+    seen.evidence.quotas_on_hosts = hosts.next_quotas();
+    notices.warn(&permit(plan.judge_remaining_steps(&seen))?);
     // Where disks cannot be read, only the restored cluster shows that the backup is no longer needed.
     if let Err(lacking) = hosts.prepare_restore(plan, &mut |line| notices.say(line)).await
         && !cluster.look().await.is_ok_and(|live| Some(live.cluster_id) == plan.new_cluster())
     {
-        return Err(lacking);
+        return Err(lacking.into());
     }
-    Ok(remains.down().collect())
+    Ok(down)
 }
 
 /// Checks the hosts of the steps that are left. `Ok` has warnings for the operator to read before confirming.
@@ -211,20 +214,30 @@ fn only_root_moves_leader(version: Version) -> bool {
     version >= Version::new(3, 5, 28) || (version.minor == 4 && version.patch >= 42)
 }
 
-/// Judges the steps that are left by today's certificates, which may have expired since the plan was saved.
-async fn check_certificates(
+/// Judges the steps that are left, now that the hosts' quotas are known. Since a plan was saved, its certificates may have
+/// expired, and its database may have grown. A recovery is judged once its disks are read again.
+async fn judge_starts(
     plan: &Document,
+    age: PlanAge,
     cluster: &impl Etcd,
+    hosts: &impl Hosts,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
-    let starts_again = |step: &Step| step.op().starts() && step.member_id.is_some();
+    let mut evidence = Evidence { quotas_on_hosts: hosts.next_quotas(), ..Evidence::default() };
     let is_needed = plan.purpose() == Purpose::Change
-        && plan.base.has_tls_peers()
-        && plan.steps.iter().any(starts_again);
-    // If the cluster does not answer, the run reports that.
-    if is_needed && let Ok(live) = cluster.look().await {
-        let certificates = cluster.fresh_certificates(&live, &plan.topology).await;
-        let seen = Recording { live, evidence: Evidence { certificates, ..Evidence::default() } };
-        return permit(plan.judge_remaining_steps(&seen));
+        && plan.has_step(|op| op.starts())
+        && (age == PlanAge::Saved || !evidence.quotas_on_hosts.is_empty());
+    // If the cluster does not answer, or the plan is stale, the run reports that.
+    if is_needed
+        && let Ok(live) = cluster.look().await
+        && live.cluster_id == plan.base.cluster_id
+        && live.apply_since(&plan.base, &plan.plan_id).is_none()
+    {
+        let starts_again = |step: &Step| step.op().starts() && step.member_id.is_some();
+        if age == PlanAge::Saved && plan.base.has_tls_peers() && plan.steps.iter().any(starts_again)
+        {
+            evidence.certificates = cluster.fresh_certificates(&live, &plan.topology).await;
+        }
+        return permit(plan.judge_remaining_steps(&Recording { live, evidence }));
     }
     Ok(Vec::new())
 }

@@ -10,7 +10,7 @@ use crate::plan::document::Document;
 const DIFFERS: &str =
     "the cluster, the file or the flags differ from those of the review, so nothing was changed";
 const WITHOUT_OLD_VALUES: &str = "the expected id does not cover the old values of the settings, so the change must be \
-    planned again: the id is from etcdplan 0.2, or those values were recorded after the review";
+    planned again: those values were changed or recorded after the review, or the id is from an earlier etcdplan";
 
 /// Refuses a plan that would act, unless it is the expected change or what an interrupted apply has left of it.
 pub async fn check_is_expected(
@@ -19,7 +19,9 @@ pub async fn check_is_expected(
     cluster: &impl Etcd,
 ) -> Result<(), Finding> {
     let scope = plan.scope();
-    if !plan.applyable || !plan.needs_run() || scope.id() == expected {
+    let was_saved_so =
+        plan.change_id() == Some(expected) && plan.scope_by_record().id() == expected;
+    if !plan.applyable || !plan.needs_run() || scope.id() == expected || was_saved_so {
         return Ok(());
     }
     // Whoever can write to the cluster cannot widen a recorded scope: its id would change.

@@ -185,6 +185,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         self.stop_watching_start();
         self.begin_start(action);
         self.record_intent().await?;
+        Box::pin(self.confirm_lock()).await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
         // stopped.
         if self.sees_ending_cluster() {
@@ -261,7 +262,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Some(to) = self.plan.downgrade().filter(|_| end.is_ok()) {
             self.wait_for_end_of_downgrade(to).await;
         }
-        self.record_end(end.is_ok()).await;
+        let recorded = Box::pin(self.record_end(end.is_ok())).await;
+        end = end.and(recorded.map_err(Vec::from));
         self.flush_deferred().await;
         self.end_outage(end.is_ok()).await;
         self.lock.release(self.etcd.now()).await;

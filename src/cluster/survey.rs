@@ -9,6 +9,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::url::Urls;
@@ -40,6 +41,8 @@ pub(crate) struct HostStates {
     pub supervised: BTreeSet<Name>,
     /// The members whose etcd runs, but whose hosts can connect to none of the peers that their disks list.
     pub cut_off: BTreeSet<Name>,
+    /// The quota in the settings of each host that has data.
+    pub quotas: BTreeMap<Name, Size>,
 }
 
 /// What a data directory holds, as `etcdplan inspect DIR` prints it.

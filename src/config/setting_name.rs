@@ -85,6 +85,11 @@ impl Key {
         flag_types::boolean(value) == Some(true)
     }
 
+    /// The number that Go reads in this value, which may be `0x100` or `1_000`, unless it is negative.
+    pub(crate) fn number(value: &str) -> Option<u64> {
+        flag_types::number(value)?.try_into().ok()
+    }
+
     /// Whether a release of etcd has this flag.
     pub(crate) fn is_known(&self) -> bool {
         self.flag_type().is_some()

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{listed, retention};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
+use crate::config::Key;
 use crate::evidence::examination::Examination;
 
 pub(super) const DEFAULT_HEARTBEAT_MILLISECONDS: u64 = 100;
@@ -81,7 +82,7 @@ fn quotas(seen: &Examination) -> Option<Finding> {
 
 fn early_elections(seen: &Examination) -> Option<Finding> {
     let timings = seen.members.iter().filter_map(|member| {
-        let number = |name| member.settings.shared.get(name)?.as_str().parse::<u64>().ok();
+        let number = |name| Key::number(member.settings.shared.get(name)?.as_str());
         let (interval, timeout) =
             (number("ETCD_HEARTBEAT_INTERVAL")?, number("ETCD_ELECTION_TIMEOUT")?);
         // A member whose own two values do not fit has one of them from a source that is not known here.

@@ -87,8 +87,8 @@ impl LargeWal {
         let entry = file.zip(site.entry.as_ref()).and_then(|(file, name)| file.member(name));
         let settings =
             facts.running().cloned().or_else(|| facts.settings()).or(entry.map(variables));
-        let setting = |name| settings.as_ref()?.get(&Key::named(name))?.parse::<u64>().ok();
-        let of_flag = member.and_then(|it| it.settings.shared.get(COUNT)?.as_str().parse().ok());
+        let setting = |name| Key::number(settings.as_ref()?.get(&Key::named(name))?);
+        let of_flag = member.and_then(|it| Key::number(it.settings.shared.get(COUNT)?.as_str()));
         let is_recent = version.or(facts.readiness.version) >= Some(Version::new(3, 6, 0));
         let default = if is_recent { 10_000 } else { 100_000 };
         let count = of_flag.or(setting(COUNT)).filter(|count| *count > 0).unwrap_or(default);

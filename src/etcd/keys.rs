@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use etcd_client::{Client, GetOptions};
+use etcd_client::{Client, GetOptions, Txn, TxnOp};
 
+use super::lock::LOCK_IS_LOST;
 use super::{Cluster, error_message, timeouts};
 
 /// Which keys are read.
@@ -37,12 +38,25 @@ impl Cluster {
     }
 
     pub(crate) async fn write_key(&self, key: &str, value: &str) -> Result<(), String> {
-        let put = async |mut client: Client| client.put(key, value, None).await;
-        self.ask_any(timeouts::KEY, put).await.map(drop).map_err(|error| error_message(&error))
+        self.with_lock(vec![TxnOp::put(key, value, None)]).await
     }
 
+    /// A full database of etcd 3.4 takes a deletion, but no transaction. Only then is the lock not checked.
     pub(crate) async fn delete_key(&self, key: &str) -> Result<(), String> {
+        match self.with_lock(vec![TxnOp::delete(key, None)]).await {
+            Err(why) if why.contains("space exceeded") => {}
+            done => return done,
+        }
         let delete = async |mut client: Client| client.delete(key, None).await;
         self.ask_any(timeouts::KEY, delete).await.map(drop).map_err(|error| error_message(&error))
+    }
+
+    /// etcd checks the lock and changes the key at once, so no pause of this process can come between the two.
+    async fn with_lock(&self, change: Vec<TxnOp>) -> Result<(), String> {
+        let txn = Txn::new().when(self.still_has_lock()).and_then(change);
+        let send = async |mut client: Client| client.txn(txn.clone()).await;
+        let answer =
+            self.ask_any(timeouts::KEY, send).await.map_err(|error| error_message(&error))?;
+        if answer.succeeded() { Ok(()) } else { Err(LOCK_IS_LOST.to_owned()) }
     }
 }

@@ -7,7 +7,7 @@ use std::env;
 use std::os::unix::net::UnixListener;
 use std::process;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use etcd_client::{Client, Compare, CompareOp, Error, PutOptions, ResponseHeader, Txn, TxnOp};
 use rustix::process::geteuid;
@@ -38,12 +38,29 @@ const RENEWAL: Duration = Duration::from_secs(3);
 /// The delay before retrying a failed renewal, or a lock that another run holds.
 const RETRY: Duration = Duration::from_millis(500);
 
+/// Why a key of etcdplan is not written.
+pub const LOCK_IS_LOST: &str = "this run has lost its lock";
+
+/// When a renewal was sent. The monotonic clock stands still while a laptop sleeps, and the lease does not.
+#[derive(Clone, Copy, Debug)]
+struct Sent {
+    instant: Instant,
+    date: SystemTime,
+}
+
+impl Sent {
+    #[expect(clippy::disallowed_methods, reason = "only a run has a lock")]
+    fn now() -> Self {
+        Self { instant: Instant::now(), date: SystemTime::now() }
+    }
+}
+
 /// A lock that we hold. If it is dropped without being released, it expires after 15 s.
 #[derive(Debug)]
 pub struct Lock {
     cluster: Arc<Cluster>,
     lease: i64,
-    renewed: watch::Receiver<Instant>,
+    renewed: watch::Receiver<Sent>,
     keeper: AbortHandle,
 }
 
@@ -95,12 +112,17 @@ impl Lock {
     /// When the last acknowledged renewal was sent. The lock is valid for 15 s from then, so an action may be
     /// sent only shortly afterwards.
     pub fn renewed_at(&self) -> Instant {
-        *self.renewed.borrow()
+        self.renewed.borrow().instant
+    }
+
+    pub(crate) fn age(&self) -> Duration {
+        let Sent { instant, date } = *self.renewed.borrow();
+        instant.elapsed().max(date.elapsed().unwrap_or_default())
     }
 
     /// Fails if the lock was last confirmed more than `most` ago: another run may hold it by now.
     pub fn check(&self, most: Duration) -> Result<(), Finding> {
-        check_lock_age(self.renewed_at().elapsed(), most)
+        check_lock_age(self.age(), most)
     }
 
     /// Releases the lock. If no member answers, the lease expires by itself.
@@ -119,7 +141,7 @@ impl Lock {
             Some(other) => return Ok(LockAttempt::Held(held(&other.name))),
             None => {}
         }
-        let sent = Instant::now();
+        let sent = Sent::now();
         let grant =
             async |mut client: Client| client.lease_grant(TTL.as_secs().cast_signed(), None).await;
         let granted = cluster.ask_any(timeouts::KEY, grant).await?;
@@ -128,7 +150,10 @@ impl Lock {
         let keeper = tokio::spawn(keep_alive(Arc::clone(cluster), lease, renew)).abort_handle();
         let lock = Self { cluster: Arc::clone(cluster), lease, renewed, keeper };
         let not_taken = match lock.write(holder, granted.header().map(cluster_id)).await {
-            Ok(Some(found)) if found.lease == lease => return Ok(LockAttempt::Taken(lock)),
+            Ok(Some(found)) if found.lease == lease => {
+                cluster.state().lease_of_lock = Some(lease);
+                return Ok(LockAttempt::Taken(lock));
+            }
             Ok(Some(other)) => Ok(LockAttempt::Held(held(&other.name))),
             Ok(None) => Ok(LockAttempt::Held(held("its lock was released just now"))),
             Err(error) => Err(error),
@@ -163,7 +188,23 @@ impl Lock {
 impl Drop for Lock {
     fn drop(&mut self) {
         self.keeper.abort();
+        self.cluster.state().lease_of_lock.take_if(|lease| *lease == self.lease);
     }
+}
+
+impl Cluster {
+    /// The condition that this client still has the lock, if it has taken it.
+    pub(super) fn still_has_lock(&self) -> Vec<Compare> {
+        let lease = self.state().lease_of_lock;
+        lease.map(|lease| Compare::lease(KEY, CompareOp::Equal, lease)).into_iter().collect()
+    }
+}
+
+/// The error of a run whose lock another apply may have had meanwhile.
+pub(crate) fn lost_lock() -> Finding {
+    Finding::error(code::LOST_LOCK, LOCK_IS_LOST)
+        .detail("another apply may have changed the cluster meanwhile, so this run records nothing more")
+        .help("if this change is still wanted, run the same command again")
 }
 
 /// Fails if a lock that was last confirmed `age` ago is older than `most`.
@@ -173,17 +214,17 @@ pub(crate) fn check_lock_age(age: Duration, most: Duration) -> Result<(), Findin
     }
     // An election can delay the renewal, so the error is temporary until the lease expires.
     let refuse = if age > TTL { Finding::refusal } else { Finding::not_yet };
-    Err(refuse("E0432", format!("the lock was not renewed for {}", TimeSpan(most)))
+    Err(refuse(code::LOST_LOCK, format!("the lock was not renewed for {}", TimeSpan(most)))
         .help("check that this machine reaches the members and that no other apply is running; then run the same command again"))
 }
 
 /// Renews the lease, and confirms that the key is still there and ours.
-async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Instant>) {
+async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Sent>) {
     loop {
         // The lock's age counts from when a renewal was sent, so a slow answer must not delay the next one.
-        let due = *renew.borrow() + RENEWAL;
+        let due = renew.borrow().instant + RENEWAL;
         sleep_until(due).await;
-        let sent = Instant::now();
+        let sent = Sent::now();
         // Opening the keep-alive stream renews the lease.
         let renewed = cluster.ask_any(timeouts::KEY, async |mut client: Client| {
             client.lease_keep_alive(lease).await.map(drop)
@@ -274,6 +315,9 @@ fn held(holder: &str) -> Finding {
 
 /// The finding for etcd's message about a key of etcdplan that cannot be written.
 pub(crate) fn key_unavailable(message: String) -> Finding {
+    if message == LOCK_IS_LOST {
+        return lost_lock();
+    }
     let finding = if is_auth_error(&message) {
         Finding::error("E0442", "the etcd user does not have permission to take the lock")
             .help("log in as a user with the role `root`, who may also change members")

@@ -19,6 +19,7 @@ use crate::base::help::Remedy;
 use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::config::Key;
 
 /// From this share of the quota on, in percent, a database is nearly full.
 const NEARLY_FULL: u64 = 80;
@@ -191,10 +192,13 @@ pub(crate) fn with_more_room(finding: Finding, Size(size): Size) -> Finding {
 /// The setting that limits the size of the database.
 pub(crate) const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
-/// The quota that etcd has with this value of [`QUOTA`]. `None`: it has no limit, which a negative value means.
+pub(crate) const DEFAULT_QUOTA: Size = Size(2 << 30);
+
+/// The quota that etcd has with this value of [`QUOTA`]. `None`: it has no limit, which a negative value means, or etcd
+/// rejects the value.
 pub(crate) fn quota_setting(value: Option<&String>) -> Option<Size> {
-    match value.and_then(|bytes| bytes.parse::<i64>().ok()) {
-        None | Some(0) => Some(Size(2 << 30)),
-        Some(bytes) => bytes.try_into().ok().map(Size),
+    match value.filter(|bytes| !bytes.is_empty()).map_or(Some(0), |bytes| Key::number(bytes))? {
+        0 => Some(DEFAULT_QUOTA),
+        bytes => Some(Size(bytes)),
     }
 }

@@ -1,11 +1,12 @@
 //! All that a plan knows of a live cluster: what `observe` writes, and `plan --live` reads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::url::Url;
@@ -79,6 +80,9 @@ pub struct Evidence {
     /// For an upgrade: a member whose data directory has keys of the v2 API.
     #[serde(skip)]
     pub(crate) disk_with_v2_keys: Option<Name>,
+    /// The quota that each start will run with, by the check of its host.
+    #[serde(skip)]
+    pub(crate) quotas_on_hosts: BTreeMap<Name, Size>,
     /// For a recovery: what is left of the lost cluster.
     #[serde(skip)]
     pub remains: Remains,

@@ -46,7 +46,7 @@ pub async fn survey(
 }
 
 /// Returns the highest revision on any disk.
-fn add_disks(remains: &mut Remains, disks: DiskInspections) -> Option<u64> {
+pub(crate) fn add_disks(remains: &mut Remains, disks: DiskInspections) -> Option<u64> {
     let revision = disks.inspections.values().flatten().filter_map(|found| found.revision).max();
     for (member, found) in disks.inspections {
         if let Some(found) = &found {

@@ -22,7 +22,7 @@ use crate::machines::{HostDriver, Machines, data_owner};
 use crate::plan::document::Document;
 use crate::plan::host_settings::key_pairs;
 use crate::plan::job::Job;
-use crate::plan::preflight::{emptiness, review, set_aside};
+use crate::plan::preflight::{Review, emptiness, review, set_aside};
 use crate::plan::purpose::Purpose;
 use crate::plan::upgrade;
 use crate::plan::wipe_or_keep_data::CannotKeep;
@@ -37,7 +37,12 @@ impl Machines {
         approved: Option<&[MemberChanges]>,
     ) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut findings = match &mut self.driver {
-            HostDriver::Ssh(ssh) => check_probed_hosts(ssh, &self.secrets, plan, approved).await?,
+            HostDriver::Ssh(ssh) => {
+                let review = review_probed_hosts(ssh, &self.secrets, plan, approved).await;
+                self.next_quotas.clone_from(&review.quotas);
+                // Refuse now: the check for v2 keys uploads etcdplan to the hosts, which a refused plan does not need.
+                permit(if approved.is_some() { review.findings } else { review.with_diffs() })?
+            }
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
                 self.check_without_probes(plan).await?
             }
@@ -193,19 +198,17 @@ fn check_key_pairs(plan: &Document, jobs: &[Job]) -> Vec<Finding> {
 }
 
 /// Probes the hosts, reviews the plan against their facts, and tells the driver which settings it may write.
-async fn check_probed_hosts(
+async fn review_probed_hosts(
     ssh: &mut SshDriver,
     secrets: &Secrets,
     plan: &Document,
     approved: Option<&[MemberChanges]>,
-) -> Result<Vec<Finding>, Vec<Finding>> {
+) -> Review {
     let (topology, live) = within_reach(plan);
     let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live).await;
     let review = review(plan, hosts, approved);
-    let findings = if approved.is_some() { review.findings.clone() } else { review.with_diffs() };
-    ssh.approve(approved.map_or(review.settings, <[_]>::to_vec));
-    // Refuse now: the check for v2 keys uploads etcdplan to the hosts, which a refused plan does not need.
-    permit(findings)
+    ssh.approve(approved.unwrap_or(&review.settings).to_vec());
+    review
 }
 
 /// The entries and members whose hosts are probed. A recovery skips the hosts of members that are confirmed lost,

@@ -34,10 +34,11 @@ pub(super) fn collect(
     results: Vec<(Name, Result<Inspected, Finding>, HostStates)>,
 ) -> DiskInspections {
     let mut all = DiskInspections::default();
-    for (name, inspected, HostStates { unreachable, supervised, cut_off }) in results {
+    for (name, inspected, HostStates { unreachable, supervised, cut_off, quotas }) in results {
         all.hosts.unreachable.extend(unreachable);
         all.hosts.supervised.extend(supervised);
         all.hosts.cut_off.extend(cut_off);
+        all.hosts.quotas.extend(quotas);
         match inspected {
             Ok(Inspected::NotPossible) => {}
             Ok(Inspected::Empty) => drop(all.inspections.insert(name, None)),

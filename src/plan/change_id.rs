@@ -7,6 +7,8 @@ use serde_json::json;
 use crate::base::json;
 use crate::base::text::sha256;
 use crate::cluster::op::Op;
+use crate::config::Key;
+use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::Scope;
@@ -29,14 +31,30 @@ impl Document {
     /// Whether the plan's id is the digest of a text that also had a change id. The released `Plan` has no field for
     /// that id, so a program that reads a plan and writes it again drops it.
     pub(crate) fn has_lost_change_id(&self) -> bool {
-        let scope = self.scope();
+        let scope = self.scope_by_record();
         let was_its_id =
             |id| Self { change_id: Some(id), ..self.clone() }.with_id().plan_id == self.plan_id;
         self.change_id.is_none()
-            && [scope.id(), scope.id_without_old_values()].into_iter().any(was_its_id)
+            && [self.scope().id(), scope.id(), scope.id_without_old_values()]
+                .into_iter()
+                .any(was_its_id)
     }
 
+    /// Where the plan lowers a quota, the id has the old one even without a record: a reviewed raise must not become a cut.
     pub(crate) fn scope(&self) -> Scope {
+        let mut scope = self.scope_by_record();
+        for step in &self.steps {
+            let cut = self.changed_quota(step, &self.base).filter(|quota| quota.is_cut());
+            if let Some((id, cut)) = step.member_id.zip(cut) {
+                let old = scope.old_values.0.entry(id).or_default();
+                old.insert(Key::named(QUOTA), Some(cut.from.0.to_string()));
+            }
+        }
+        scope
+    }
+
+    /// The scope with only the recorded old values, which is all that etcdplan 0.3 has saved in an id.
+    pub(crate) fn scope_by_record(&self) -> Scope {
         let steps = self.steps.iter().filter_map(effect);
         Scope {
             cluster: (self.purpose() != Purpose::Bootstrap).then_some(self.base.cluster_id),
@@ -69,7 +87,7 @@ impl Document {
     fn old_values(&self) -> GivenSettings {
         let mut old = GivenSettings::default();
         for step in &self.steps {
-            for ChangedSetting { key, from, .. } in self.changed_settings(step) {
+            for ChangedSetting { key, from, .. } in self.reviewed_settings(step) {
                 if let Some(id) = step.member_id
                     && from.as_ref().is_some_and(|from| from != WITHHELD)
                 {
@@ -78,6 +96,11 @@ impl Document {
             }
         }
         old
+    }
+
+    /// In an outage, it is chance whether the record can be read. The id of a recovery must not depend on that.
+    fn reviewed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
+        if self.is_recovery() { Vec::new() } else { self.changed_settings(step) }
     }
 
     /// What each start changes about its member. The topology has the new values.
@@ -91,7 +114,7 @@ impl Document {
                     json!(self.reboot_program())
                 ));
             }
-            for setting in self.changed_settings(step) {
+            for setting in self.reviewed_settings(step) {
                 effects.push(format!("change {} of {member}", setting.key));
             }
             let live = step.member_id.and_then(|id| self.base.member(id));

@@ -10,7 +10,7 @@ use crate::plan::document::{Document, RebootMethod, Requirements};
 use crate::plan::invalid_settings;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::{Request, Task};
-use crate::plan::{Plan, Step, quotas};
+use crate::plan::{Plan, Step};
 use crate::safety::{Limits, NamedEvidence, missed_floor};
 use crate::topology::Topology;
 
@@ -81,10 +81,7 @@ impl Draft {
         // Upkeep ends with the members that it began with.
         let floor = missed_floor(&self.first_stage(), self.goal(), &self.limits)
             .filter(|_| self.purpose() != Purpose::Upkeep);
-        let quotas = self.changes.iter().filter_map(|change| quotas::too_small(self, change));
-        let warnings = permit(
-            floor.into_iter().chain(quotas).chain(invalid_settings::refusals(self)).collect(),
-        )?;
+        let warnings = permit(floor.into_iter().chain(invalid_settings::refusals(self)).collect())?;
         self.warn(warnings);
         Ok(())
     }

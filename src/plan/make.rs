@@ -8,6 +8,7 @@ use crate::evidence::installs::Installs;
 use crate::evidence::recording::Recording;
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::plan::change::Restarts;
+use crate::plan::diff::Requests;
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::host_settings::recorded;
@@ -29,11 +30,8 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     let Resumption { mut draft, notice } =
         interrupted_or_new_plan::interrupted_or_new(seen, request, |seen, adapted| {
             let mut draft = Draft::new(topology, &seen.live, adapted);
-            let found = match stopped_members::asked_for(request, &seen.live) {
-                Some(asked) => stopped_members::plan(&mut draft, &seen.evidence.remains, asked),
-                None => find_steps(&mut draft, seen, adapted, &sync),
-            };
-            if let Err(refusals) = found {
+            let stopped = stopped_members::asked_for(request, &seen.live);
+            if let Err(refusals) = find_steps(&mut draft, seen, adapted, stopped, &sync) {
                 draft.refuse(refusals);
             }
             draft
@@ -57,21 +55,34 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
         draft.add(seen.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
     }
     draft.add(seen.evidence.certificates.warnings(&seen.live));
-    draft.add(draft.judge_remaining_steps(seen));
+    let hosts = seen.evidence.hosts.clone();
+    let review =
+        hosts.as_ref().map(|hosts| preflight::review(&draft.left_to_check(seen), hosts, None));
+    let mut for_rules = seen.clone();
+    for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
+    draft.add(draft.judge_remaining_steps(&for_rules));
     draft.add(upgrade::findings(&draft, seen.evidence.features));
     draft.add(cluster_identity::ports_in_use(&draft, &request.task, &seen.evidence.listening));
-    preflight::check_hosts(&mut draft, seen, &sync);
+    if let Some((hosts, review)) = hosts.zip(review) {
+        preflight::add_to(&mut draft, hosts, review, &sync);
+    }
     draft.add(seen.evidence.checks.clone());
     draft.seal()
 }
 
-/// The stages that decide the steps. A refusal in any of them leaves the plan without steps.
+/// The stages that decide the steps. A refusal in any of them leaves the plan without steps. `stopped` has
+/// the members to start if there is no quorum.
 fn find_steps(
     draft: &mut Draft,
     seen: &Recording,
     request: &Request,
+    stopped: Option<&Requests>,
     sync: &SettingsSync,
 ) -> Result<(), Vec<Finding>> {
+    recorded::add_record(draft, seen, request);
+    if let Some(asked) = stopped {
+        return stopped_members::plan(draft, &seen.evidence.remains, asked);
+    }
     // `--destroy` copies and deletes no data, so it need not know which member's data is right.
     if !matches!(request.task, Task::Destroy) {
         divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;

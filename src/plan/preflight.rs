@@ -12,18 +12,19 @@ mod removed_data;
 pub(crate) mod set_aside;
 mod side_effects;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::amount::Size;
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::DataLocation;
-use crate::cluster::member::Health;
+use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
+use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
     DataState, Drift, HostFacts, HostSection, Hosts, MemberChanges, SettingChange, Site, unchecked,
 };
-use crate::evidence::recording::Recording;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::SettingsSync;
@@ -42,12 +43,13 @@ pub(crate) struct Review {
     pub findings: Vec<Finding>,
     /// What is written for each member that starts.
     pub settings: Vec<MemberChanges>,
+    /// The quota that each of them will run with, for the rule book.
+    pub quotas: BTreeMap<Name, Size>,
 }
 
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
-pub(super) fn check_hosts(draft: &mut Draft, seen: &Recording, sync: &SettingsSync) {
-    let Some(sites) = seen.evidence.hosts.clone() else { return };
-    let Review { mut findings, settings } = review(&draft.left_to_check(seen), &sites, None);
+pub(super) fn add_to(draft: &mut Draft, sites: Hosts, review: Review, sync: &SettingsSync) {
+    let Review { mut findings, settings, .. } = review;
     // `--sync-settings` refuses a host that was not seen, so the warning about that host would repeat it.
     findings.retain(|found| sync.refusals.iter().all(|refusal| refusal.message != found.message));
     draft.add(findings.into_iter().chain(sync.refusals.iter().cloned()));
@@ -60,9 +62,9 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
     let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
     let findings = reviewer.of_new_cluster();
     if !findings.is_empty() {
-        return Review { findings, settings: Vec::new() };
+        return Review { findings, ..Review::default() };
     }
-    let mut review = Review { findings: reviewer.of_members(), settings: Vec::new() };
+    let mut review = Review { findings: reviewer.of_members(), ..Review::default() };
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_moves());
     review.findings.extend(reviewer.of_side_effects());
@@ -73,7 +75,7 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
             Ok(facts) => {
                 let (facts, of_removed) = reviewer.without_removed_data(job, facts);
                 review.findings.extend(of_removed);
-                reviewer.of_start(job, &facts, approved, &mut review.findings)
+                reviewer.of_start(job, &facts, approved, &mut review)
             }
             Err(finding) if job.is_new() && moves::moved(plan, &job.member).is_none() => {
                 let help =
@@ -302,7 +304,7 @@ impl Reviewer<'_> {
         job: &Job,
         facts: &HostFacts,
         approved: Option<&[MemberChanges]>,
-        findings: &mut Vec<Finding>,
+        Review { findings, quotas, .. }: &mut Review,
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
         let entry = job.entry.as_ref().filter(|_| job.arrives());
@@ -325,6 +327,8 @@ impl Reviewer<'_> {
                 Err(stale) => findings.push(stale),
             }
         }
+        let quota = facts.stored.as_ref().and_then(|_| quota_setting(values.get(QUOTA)));
+        quotas.extend(quota.map(|quota| (job.member.clone(), quota)));
         // A member that is down or cut off may be the very reason for this start.
         let is_well = |site: &&Site| match plan.purpose() {
             Purpose::Change | Purpose::Upkeep => site

@@ -83,6 +83,7 @@ impl<'p> Progress<'p> {
         };
         self.done = self.done.iter().filter(|action| is_kept(action)).cloned().collect();
         stale::health::check_starts(self.plan, &self.seen)?;
+        stale::settings::check_quotas(self.plan, &self.seen)?;
         let cluster = self.cluster();
         let expected = cluster.voters().filter(|(name, _)| !self.plan.does_without(name));
         let running = expected.filter(|(_, voter)| voter.health.may_run()).count();

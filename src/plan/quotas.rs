@@ -1,50 +1,125 @@
-//! The quota that each member has after a plan, and whether its database fits.
+//! Which quota each start of a plan will run with, and on how large a database. `safety/quota.rs` judges that.
+
+use std::collections::BTreeMap;
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
+use crate::cluster::action::Origin;
+use crate::cluster::member::Name;
+use crate::cluster::observation::{Disturbance, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::recording::Evidence;
+use crate::evidence::remains::Remains;
 use crate::plan::Step;
-use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+use crate::safety::{NextQuota, Situation};
 
-/// The first member that reaches its quota stops all writes.
-pub(super) fn too_small(plan: &Document, change: &Change) -> Option<Finding> {
-    let entry = plan.wanted(change)?;
-    let start = plan.steps_of(&entry.name).find(|step| step.op().starts())?;
-    let quota = in_effect(plan, start, change.arrives())?;
-    // A new member copies a voter's database. A learner's may be larger, as it cannot be defragmented.
-    let own = plan.live(change).filter(|_| !change.arrives());
-    let size = plan.base.voters().chain(own).filter_map(|live| live.db_size).max()?;
-    let others = plan.base.members.iter().filter_map(|live| live.quota).min();
-    let is_less = change.arrives() && others.is_some_and(|others| quota < others);
-    // A full cluster can still restart or replace a member with the quota that it has.
-    let present = own.and_then(|own| own.quota).or(others);
-    let is_usual = present.is_some_and(|present| quota >= present);
-    let enough = others.filter(|others| *others >= size).unwrap_or(Size(4 * size.0)).0;
-    let message = format!("{} would have a quota of {quota} for its database", entry.name);
-    let is_default = entry.host.env.get(QUOTA).is_none_or(String::is_empty);
-    let finding = Finding::refusal(code::QUOTA_TOO_SMALL, message)
-        .details(is_default.then_some("that is etcd's default, because the file sets no quota"))
-        .detail(format!("the database has {size}, and all members should have the same quota"))
-        .help(format!("write `{QUOTA}: \"{enough}\"` into `host.env`"));
-    if quota < size && !is_usual {
-        let help = "to make the database smaller first: `etcdplan apply -f FILE --free-space`";
-        return Some(finding.help(help));
-    }
-    (quota < size || is_less).then_some(Finding { severity: Severity::Warning, ..finding })
+/// A start that gives its member another quota than the one that etcd has reported.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ChangedQuota {
+    pub from: Size,
+    /// `None`: there is no limit.
+    pub to: Option<Size>,
 }
 
-/// The quota with which a step starts its member. `None`: there is no limit, or the host's own setting counts.
-fn in_effect(plan: &Document, start: &Step, arrives: bool) -> Option<Size> {
-    let (entry, driver) = (plan.entry_for(start)?, plan.topology.driver.capabilities());
-    // An empty value removes the setting, so that etcd's default applies.
-    let given = entry.host.env.get(QUOTA);
-    // A local process has only the file's settings. On a probed host, a new member inherits a peer's.
-    let is_only_source = driver.runs_locally || (arrives && !driver.probes_hosts);
-    if given.is_none() && !is_only_source {
-        return None;
+impl ChangedQuota {
+    pub(super) fn is_cut(self) -> bool {
+        self.to.is_some_and(|to| to < self.from)
     }
-    quota_setting(given)
+}
+
+impl Document {
+    pub(super) fn next_quotas(
+        &self,
+        live: &Observation,
+        evidence: &Evidence,
+    ) -> BTreeMap<Name, NextQuota> {
+        let Evidence { remains, quotas_on_hosts, .. } = evidence;
+        let live = remains.survey.live.as_ref().unwrap_or(live);
+        let reported = live.members.iter().filter_map(|member| member.quota).min();
+        let others = reported.or(remains.hosts.quotas.values().min().copied());
+        let next = |start: &Step| {
+            let name = &start.action.member;
+            let own = start.member_id.and_then(|id| live.member(id)?.quota);
+            let present = own.or(remains.hosts.quotas.get(name).copied()).or(others);
+            let situation = self.situation(start, live, remains);
+            let quota = match (quotas_on_hosts.get(name), self.given_quota(start)) {
+                (Some(on_host), _) => *on_host,
+                (None, Some(given)) => quota_setting(Some(&given))?,
+                // The host keeps its setting. A backup may well be restored on a host that has none.
+                (None, None) if remains.backup.is_some() => present.or(quota_setting(None))?,
+                (None, None) => present?,
+            };
+            let size = self.size_at(start, live, remains);
+            Some((name.clone(), NextQuota { quota, present, size, situation }))
+        };
+        self.steps.iter().filter(|step| step.op().starts()).filter_map(next).collect()
+    }
+
+    /// What a step does to the quota that its member reports in an observation.
+    pub(crate) fn changed_quota(&self, step: &Step, live: &Observation) -> Option<ChangedQuota> {
+        let from = live.member(step.member_id?)?.quota?;
+        let to = quota_setting(Some(&self.given_quota(step)?));
+        (to != Some(from)).then_some(ChangedQuota { from, to })
+    }
+
+    /// The value that a step gives the setting. An empty one removes it. `None`: the host's own setting counts.
+    pub(crate) fn given_quota(&self, step: &Step) -> Option<String> {
+        let mut entry = step.op().applies_settings().then(|| self.entry_for(step))??;
+        let driver = self.topology.driver.capabilities();
+        // A local process has only the file's settings. On a probed host, a new member inherits a peer's.
+        let is_only_source = driver.runs_locally || (self.arrives(step) && !driver.probes_hosts);
+        entry.host.env.remove(QUOTA).or(is_only_source.then(String::new))
+    }
+
+    /// Whether the member of a start has never run on that host.
+    fn arrives(&self, start: &Step) -> bool {
+        let change =
+            self.changes.iter().find(|change| change.entry.as_ref() == Some(&start.action.member));
+        change.is_some_and(|change| match change.kind {
+            // A recovery gives its members new ids, but leaves them on their hosts.
+            _ if self.is_recovery() => change.member_id.is_none(),
+            _ => change.arrives() || self.live(change).is_some_and(|live| live.name.is_none()),
+        })
+    }
+
+    fn situation(&self, start: &Step, live: &Observation, remains: &Remains) -> Situation {
+        let has_alarm = live.disturbances.contains_key(&Disturbance::NoSpace)
+            || remains.databases.values().any(|database| database.has_alarm);
+        let has_warned = self.findings.iter().any(|finding| finding.code == code::QUOTA_TOO_SMALL);
+        match self.purpose() {
+            Purpose::RollBack if self.awaits_backup(live) => Situation::RollBack,
+            Purpose::Recovery if has_warned => Situation::OutageWithAlarm,
+            Purpose::Recovery if self.awaits_backup(live) => Situation::Restore,
+            Purpose::Recovery if has_alarm => Situation::OutageWithAlarm,
+            Purpose::Recovery => Situation::Outage,
+            _ if self.arrives(start) => Situation::Join,
+            _ => Situation::Restart,
+        }
+    }
+
+    /// A member may be sent any voter's database. A learner's own may be larger, as it cannot be defragmented.
+    fn size_at(&self, start: &Step, live: &Observation, remains: &Remains) -> Option<Size> {
+        if self.awaits_backup(live) {
+            return Some(remains.backup?.size);
+        }
+        let on_disk = |step: &Step| remains.databases.get(&step.action.member)?.db_size;
+        if let Some(restore) = self.steps.iter().find(|step| step.op().replaces_cluster()) {
+            let first =
+                live.members.iter().find(|member| self.name(member) == restore.action.member);
+            return on_disk(restore).or_else(|| first?.db_size);
+        }
+        let own = start.member_id.and_then(|id| live.member(id));
+        live.voters().chain(own).filter_map(|member| member.db_size).chain(on_disk(start)).max()
+    }
+
+    /// Whether a backup will take the place of the observed data.
+    fn awaits_backup(&self, live: &Observation) -> bool {
+        self.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, cluster, .. } if cluster != live.cluster_id))
+    }
 }
 
 /// The quota is the only setting of `host.env` that can be compared without inspecting the hosts.
@@ -52,7 +127,7 @@ pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
     let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
     let lines = kept.filter_map(|change| {
         let (wanted, has) = (plan.wanted(change)?.host.env.get(QUOTA)?, plan.live(change)?.quota?);
-        let wanted = Size(wanted.parse().ok().filter(|bytes| *bytes != 0)?);
+        let wanted = quota_setting(Some(wanted))?;
         (wanted != has).then(|| format!("{} has {has}, but the file says {wanted}", change.member))
     });
     let lines: Vec<_> = lines.collect();

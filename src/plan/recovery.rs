@@ -73,7 +73,7 @@ pub(super) fn propose(
     draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
 
     let mut proposal = match means {
-        Means::Start(named) => stopped_members::propose(draft, &roster, remains, named)?,
+        Means::Start(named) => stopped_members::propose(draft, &roster, named)?,
         Means::Any { in_place } => match restart::quorum(&roster, |_| true) {
             Some(members) if survey.backup.is_none() => {
                 restart::propose(draft, &roster, &members, |_| true)?
@@ -81,7 +81,7 @@ pub(super) fn propose(
             _ => restore::propose(draft, &roster, serving, remains, in_place)?,
         },
     };
-    proposal.warnings.extend(backup::check(&roster, remains, serving)?);
+    proposal.warnings.extend(backup::check(&roster, remains)?);
     if let Some(refusal) = warnings::older_version(topology, remains) {
         return Err(refusal.into());
     }

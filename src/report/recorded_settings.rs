@@ -15,7 +15,7 @@ pub(super) fn rows(plan: &Document) -> Vec<Row> {
     steps.sort_by_key(|step| &step.action.member);
     let mut groups: Vec<(Vec<ChangedSetting>, Vec<&Step>)> = Vec::new();
     for step in steps {
-        let changes = plan.changed_settings(step);
+        let changes = plan.shown_settings(step);
         match groups.iter_mut().find(|(known, _)| *known == changes) {
             Some((_, steps)) => steps.push(step),
             None if changes.is_empty() => {}
@@ -26,8 +26,11 @@ pub(super) fn rows(plan: &Document) -> Vec<Row> {
     for (changes, steps) in groups {
         let members: Vec<_> = steps.iter().map(|step| code(&step.action.member)).collect();
         let is_unrecorded = steps.iter().any(|step| lacks_record(plan, step));
-        let why =
-            if is_unrecorded { " (without a record, every setting counts as new)" } else { "" };
+        let why = match is_unrecorded {
+            true if plan.is_recovery() => " (the old values are not known during an outage)",
+            true => " (without a record, every setting counts as new)",
+            false => "",
+        };
         rows.push(Row::new(Sign::Same, [format!("{}{why}:", members.join(", "))]));
         for ChangedSetting { key, from, to } in changes {
             match from.filter(|from| !from.is_empty()) {

@@ -45,7 +45,7 @@ pub(super) fn could_show_diff(plan: &Document) -> bool {
 
 /// What a start may do to its member's settings. Those in the section above are not named again.
 pub(super) fn at_step(plan: &Document, step: &Step) -> Option<String> {
-    let shown = plan.changed_settings(step).into_iter().map(|change| code(change.key));
+    let shown = plan.shown_settings(step).into_iter().map(|change| code(change.key));
     possible_change(plan, step, &shown.collect())
 }
 

@@ -12,7 +12,7 @@ use crate::cluster::op::Op;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
-use crate::safety::Trust;
+use crate::safety::{NextQuota, Trust};
 
 /// What the rules know besides the model. By default they know nothing, and only the model counts.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +31,8 @@ pub(crate) struct NamedEvidence {
     pub disk_with_v2_keys: Option<Name>,
     /// Absent while steps are judged in advance: sizes and snapshot transfers change from one step to the next.
     pub databases: Option<Databases>,
+    /// For each member that the plan starts with a known limit.
+    pub next_quotas: BTreeMap<Name, NextQuota>,
     /// The members on whose host the hook `install` may have left an etcd that has not run there yet.
     pub untried_installs: BTreeSet<Name>,
     /// `cluster.version` of the file.

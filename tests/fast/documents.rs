@@ -257,7 +257,8 @@ fn told_of_m4(change: impl FnOnce(&mut Topology, &mut Observation)) -> (String, 
     change(&mut wanted, &mut live);
     let plan = build(&wanted, &live, &PlanOptions { allow_outage: true, ..PlanOptions::default() });
     let told = plan.findings.first().map(ToString::to_string).unwrap_or_default();
-    let steps: Vec<_> = plan.steps.iter().map(|step| step.action.to_string()).collect();
+    let allowed = plan.steps.iter().filter(|_| plan.applyable);
+    let steps: Vec<_> = allowed.map(|step| step.action.to_string()).collect();
     (told, steps.join(", "))
 }
 
@@ -378,6 +379,7 @@ fn a_quota_that_would_stop_all_writes() {
     let quota = |gib| Some(Size(gib * GIB));
     for (bytes, size, others, is_told, is_allowed) in [
         ("16777216", 24 << 20, quota(1), true, false),
+        ("0x100_0000", 24 << 20, quota(1), true, false),
         ("16777216", 24 << 20, None, true, false),
         ("16777216", 24 << 20, Some(Size(16 << 20)), true, true),
         ("0", GIB, quota(4), true, true),

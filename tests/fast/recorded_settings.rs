@@ -1,5 +1,6 @@
 //! `policy.syncSettings`, planned from a recording.
 
+use etcdplan::amount::Size;
 use etcdplan::internal::{Document, Job, StepKind};
 use etcdplan::topology::DriverKind;
 use serde_json::{Value, json};
@@ -106,6 +107,22 @@ fn the_quota_that_etcd_shows_counts() {
         member.quota = Some(has.parse().unwrap());
     }
     assert_eq!(restarts(&inputs.document()), 1);
+}
+
+#[test]
+fn an_unrecorded_quota_is_shown_and_enters_the_id_only_if_it_is_cut() {
+    let id = |has: Option<u64>| {
+        let wanted = json!({ "ETCD_QUOTA_BACKEND_BYTES": "4294967296" });
+        let mut inputs = synced(THREE, &json!(null), &wanted);
+        inputs.recording.live.members[1].quota = has.map(Size);
+        let [text, ..] = shown(&inputs);
+        let is_shown = |bytes| says(&text, &format!("- ETCD_QUOTA_BACKEND_BYTES={bytes}"));
+        assert!(has.is_none_or(is_shown), "{text}");
+        inputs.document().change_id().unwrap().to_owned()
+    };
+    assert_eq!(id(None), id(Some(2 << 30)));
+    assert_ne!(id(None), id(Some(8 << 30)));
+    assert_ne!(id(Some(6 << 30)), id(Some(8 << 30)));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcdplan::etcd::{Cluster, Lock, Settings, lock_machine};
+use etcdplan::internal::{Etcd, Keys, LOCK_IS_LOST};
 use etcdplan::member::ClusterId;
 use etcdplan::url::Urls;
 use support::{Program, Servers};
@@ -103,4 +104,24 @@ fn one_run_on_this_machine() {
     assert_eq!(lock_machine(id).unwrap_err().code, "E0440");
     drop(first);
     lock_machine(id).unwrap();
+}
+
+#[tokio::test]
+async fn a_lost_lock_changes_no_key() {
+    for program in Program::all() {
+        let servers = Servers::start(&program, 1, None, &[]);
+        let cluster = Arc::new(connect(&servers));
+        until(&cluster, "voters=(m1)").await;
+        let lock = Lock::take(&cluster, "alice", PATIENCE).await.unwrap();
+        assert_eq!(Etcd::write_key(&*cluster, "etcdplan/a", "1").await, Ok(()));
+        let lost = Err(LOCK_IS_LOST.to_owned());
+        for by_another in [&["del", "etcdplan/lock"][..], &["put", "etcdplan/lock", "bob"]] {
+            servers.etcdctl(by_another);
+            assert_eq!(Etcd::write_key(&*cluster, "etcdplan/a", "2").await, lost);
+            assert_eq!(Etcd::delete_key(&*cluster, "etcdplan/a").await, lost);
+        }
+        lock.release().await;
+        let found = Etcd::read_keys(&*cluster, Keys::One("etcdplan/a"), true).await.unwrap();
+        assert_eq!(found["etcdplan/a"], b"1");
+    }
 }

@@ -4,7 +4,7 @@ mod wrong_repairs;
 
 use etcdplan::internal::{Purpose, StepKind};
 use fastrand::Rng;
-use strum::{Display, EnumIter, IntoEnumIterator};
+use strum::{Display, EnumIter, IntoEnumIterator as _};
 
 use crate::story::{
     Accident, Blow, Command, DEFECTS, Driver, Entry, Fault, FaultKind, File, Flags, HookKind, Line,
@@ -20,6 +20,9 @@ const WRONG_REPAIRS: u64 = 11;
 /// The quotas that a file has in turn. The large ones are above etcd's default.
 const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
 const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
+/// One of this many lives has a growing database, more edits of the settings, and a second operator.
+const BUSY: u64 = 3;
+const HEARTBEATS: &[Option<u64>] = &[None, Some(150), Some(200)];
 
 /// What the operator sets out to do with one command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumIter)]
@@ -93,7 +96,9 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     }
     let members = (1..=pick(&mut rng, &[1, 1, 2, 3, 3, 3, 3, 4, 5, 5])).map(Entry::new).collect();
     let quotas = if seed >= REAL_SEEDS && seed % 5 == 1 { LARGE_QUOTAS } else { SMALL_QUOTAS };
-    let file = File { members, minor: rng.u16(MINORS), quota: quotas[0] };
+    let is_busy = seed >= REAL_SEEDS && (seed / 4).is_multiple_of(BUSY);
+    let quota = if is_busy { pick(&mut rng, quotas) } else { quotas[0] };
+    let file = File { members, minor: rng.u16(MINORS), quota, heartbeat: None };
     let install = pick(&mut rng, &[None, Some(HookKind::Install), Some(HookKind::Package)]);
     let site = Site {
         stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
@@ -117,6 +122,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
         // It draws no number either.
         reboots: site.driver == Driver::Exec && seed >= REAL_SEEDS && seed % 4 >= 2,
         has_defects: seed >= REAL_SEEDS && seed % 7 >= 5,
+        is_busy,
         earlier_minor: file.minor,
         quotas,
         story: Story { file: file.clone(), site, lines: Vec::new() },
@@ -138,10 +144,6 @@ fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
     choices[rng.usize(..choices.len())]
 }
 
-fn any<T: IntoEnumIterator + Copy>(rng: &mut Rng) -> T {
-    pick(rng, &T::iter().collect::<Vec<_>>())
-}
-
 struct Operator {
     rng: Rng,
     story: Story,
@@ -155,6 +157,7 @@ struct Operator {
     reboots: bool,
     /// Whether hosts get broken disks and bad settings.
     has_defects: bool,
+    is_busy: bool,
 }
 
 impl Operator {
@@ -165,6 +168,13 @@ impl Operator {
         }
         let before = self.file.clone();
         let mut command = self.prepare(errand);
+        // Settings ride along with every kind of plan.
+        if self.is_busy && self.chance(20) {
+            self.file.quota = pick(&mut self.rng, self.quotas);
+        }
+        if self.is_busy && self.chance(20) {
+            self.file.heartbeat = pick(&mut self.rng, HEARTBEATS);
+        }
         if self.file != before {
             self.story.lines.push(Line::File(self.file.clone()));
         }
@@ -173,6 +183,11 @@ impl Operator {
             && self.chance(15)
         {
             command = Command::Plan(flags.clone());
+            if self.is_busy && self.chance(50) {
+                self.story.lines.push(Line::Run(command, None));
+                self.cause(FaultKind::Grow, 1);
+                command = Command::ApplySaved(0);
+            }
         }
         if let Command::Apply(flags) | Command::Recover(flags) = &mut command
             && self.chance(self.bad_luck / 2)
@@ -291,8 +306,10 @@ impl Operator {
         let place = self.rng.usize(..self.file.members.len());
         // Few lives would get far if hosts vanished as often as they reboot.
         let is_defect = self.has_defects && self.rng.bool();
-        let kinds: Vec<_> =
-            FaultKind::iter().filter(|kind| DEFECTS.contains(kind) == is_defect).collect();
+        let kinds: Vec<_> = FaultKind::iter()
+            .filter(|kind| DEFECTS.contains(kind) == is_defect)
+            .filter(|kind| self.is_busy || *kind != FaultKind::Grow)
+            .collect();
         let kind = match pick(&mut self.rng, &kinds) {
             FaultKind::Vanish if self.chance(60) => FaultKind::Reboot,
             kind => kind,
@@ -308,9 +325,11 @@ impl Operator {
             Target::Job | Target::Call | Target::Write => true,
         };
         let targets: Vec<_> = Target::iter().filter(occurs).collect();
+        let accidents: Vec<_> =
+            Accident::iter().filter(|it| self.is_busy || *it != Accident::Suspend).collect();
         Mishap {
             blow: if self.chance(70) {
-                Blow::Accident(any::<Accident>(&mut self.rng))
+                Blow::Accident(pick(&mut self.rng, &accidents))
             } else {
                 Blow::Fault(self.fault())
             },

@@ -74,7 +74,7 @@ pub struct Judge {
     finished_plans: BTreeSet<String>,
     /// The members whose hosts the unfinished apply has rebooted, each with the generation of its cluster.
     rebooted: BTreeSet<(MemberId, u32)>,
-    /// The plan that has last changed members while the cluster took writes, and when.
+    /// The plan that has last changed members, and when.
     last_change: Option<(String, Duration)>,
     /// The members whose last start the cluster could not record, and why.
     unrecorded: BTreeMap<MemberId, Exemption>,
@@ -102,6 +102,8 @@ struct CommandRecord {
     has_installed: bool,
     /// It has taken the lock, or an alarm has kept it from that.
     has_locked: bool,
+    /// A second operator has acted while it was suspended.
+    is_overtaken: bool,
 }
 
 /// Whether a plan says that acknowledged writes are lost, or may be.
@@ -145,12 +147,26 @@ impl Judge {
         }
     }
 
+    /// Returns to a suspended command, as the `earlier` judge has left it.
+    pub fn resume_command(&mut self, earlier: Self, is_overtaken: bool) {
+        self.command = CommandRecord { is_overtaken, ..earlier.command };
+    }
+
+    pub fn before_record(&mut self) {
+        self.require(
+            !self.command.is_overtaken,
+            Law::DoneMeansSeen,
+            "an overtaken run writes a record",
+        );
+    }
+
     pub fn was_observed(&mut self) {
         self.command.before_unseen_fault = None;
     }
 
+    /// A run that began without a quorum takes its lock late, and may then follow another run.
     pub const fn has_locked(&mut self) {
-        self.command.has_locked = true;
+        (self.command.has_locked, self.command.is_overtaken) = (true, false);
     }
 
     pub fn were_compared(&mut self, matched: &BTreeSet<MemberId>) {

@@ -3,6 +3,7 @@
 mod inputs;
 mod output;
 mod review;
+mod second;
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -181,6 +182,7 @@ impl Life {
     ) -> (Option<Rc<Document>>, Output) {
         let world = std::mem::take(&mut self.world);
         let scene = Scene::new(world, std::mem::take(&mut self.judge), &self.site, mishap);
+        scene.with(|state| state.second_operator = self.second_operator(mishap));
         let mut output = Output::default();
         match scene.play(Box::pin(self.command(command, &scene, &mut output))) {
             Some(Ok(exit)) => output.exit = Some(exit),
@@ -193,6 +195,11 @@ impl Life {
         scene.with(|state| {
             std::mem::swap(&mut self.world, &mut state.world);
             std::mem::swap(&mut self.judge, &mut state.judge);
+            for line in
+                state.second_operator.take().and_then(|it| it.transcript).into_iter().flatten()
+            {
+                self.tell(|| format!("  the second operator:\n{line}\n  the first:"));
+            }
             (state.shown.take(), output)
         })
     }

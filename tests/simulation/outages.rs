@@ -4,6 +4,7 @@ use etcdplan::internal::Exit;
 
 use crate::operator::Life;
 use crate::story::Story;
+use crate::world::{HEARTBEAT, QUOTA};
 
 /// Lives a story, whose last command must end with this exit code and these words.
 fn ends(story: &str, exit: Exit, words: &str) -> Life {
@@ -74,7 +75,7 @@ fn a_hook_that_fails_during_an_alarm_is_run_again() {
 fn settings_that_change_during_an_alarm_are_recorded_after_it() {
     let story = "cluster m1 m2 m3 policy=syncSettings\napply\nfill 1\nfile m1 m2 m3 quota=2\napply";
     let life = ends(&format!("{story}\napply --free-space"), Exit::Done, "only this machine");
-    assert_eq!(life.world.recorded_quotas().into_values().collect::<Vec<_>>(), [2 << 24; 3]);
+    assert_eq!(life.world.recorded(QUOTA).into_values().collect::<Vec<_>>(), [2 << 24; 3]);
 }
 
 #[test]
@@ -163,4 +164,68 @@ fn a_change_that_falls_short_is_not_on_record_as_finished() {
     assert_eq!(life.last.as_ref().unwrap().1.exit, Some(Exit::Refused));
     let record = life.world.last_apply().unwrap();
     assert_eq!([&record["finished"], &record["change"]["finished"]], [true, false]);
+}
+
+#[test]
+fn no_kind_of_plan_lowers_the_quota_below_the_database() {
+    let (large, small) = ("cluster m1 m2 m3 quota=3", "file m1 m2 m3");
+    for story in [
+        format!("{small}\nplan --restart all\ngrow 1\napply-saved 0"),
+        format!("{small}\nplan --replace m2\ngrow 1\napply-saved 0"),
+        format!("grow 1\ncrash 1\ncrash 2\ncrash 3\n{small}\nrecover"),
+        format!("grow 1\nbackup\n{small}\nrecover --backup --allow-outage"),
+        "grow 1\nvanish 2\nvanish 3\nfile m1 m4 m5\nrecover".to_owned(),
+        "grow 1\nvanish 2\nvanish 3\nfile m1 m4 m5\nrecover --in-place".to_owned(),
+        "grow 1\nbackup\nvanish 2\nvanish 3\nfile m1 m4 m5\nrecover --backup".to_owned(),
+    ] {
+        let life = ends(&format!("{large}\n{story}"), Exit::Refused, "E0343");
+        assert!(!life.last.unwrap().1.has_acted, "{story}");
+    }
+    let during_the_run =
+        format!("{large} hooks=drain\n{small}\napply --restart all ! grow 1 after beforeStop 1");
+    assert!(ends(&during_the_run, Exit::Partial, "E0343").world.takes_writes());
+}
+
+#[test]
+fn a_saved_raise_does_not_become_a_cut() {
+    let mut life =
+        ends("cluster m1\nfile m1 quota=2\nplan --restart all --allow-outage", Exit::Done, "plan");
+    life.world.host(1).stored.as_mut().unwrap().quota = 3 << 24;
+    for line in ["reboot 1", "apply-saved 0"] {
+        life.live(&line.parse().unwrap());
+    }
+    let (_, output) = life.last.unwrap();
+    assert!(output.exit == Some(Exit::Stale) && output.mentions("was raised since"), "{output:?}");
+}
+
+#[test]
+fn an_alarm_does_not_block_the_way_out_of_an_outage() {
+    let story =
+        "cluster m1 m2 m3 quota=2\nfill 1\ncrash 1\ncrash 2\ncrash 3\nfile m1 m2 m3\nrecover";
+    ends(story, Exit::Done, "the NOSPACE alarm would block all writes");
+}
+
+#[test]
+fn a_recovery_records_the_settings() {
+    for outage in ["crash 1\ncrash 2\ncrash 3\nfile m1 m2 m3", "vanish 2\nvanish 3\nfile m1 m4 m5"]
+    {
+        let story =
+            format!("cluster m1 m2 m3 policy=syncSettings\n{outage} heartbeat=150\nrecover\napply");
+        assert!(!ends(&story, Exit::Done, "start m1").last.unwrap().1.has_acted, "{outage}");
+    }
+}
+
+#[test]
+fn a_run_that_has_lost_its_lock_records_nothing() {
+    let story = "cluster m1 hooks=drain policy=syncSettings\nfile m1 heartbeat=150\n\
+        apply --allow-outage ! suspend after afterStart 1";
+    let heartbeats = |life: Life| Vec::from_iter(life.world.recorded(HEARTBEAT).into_values());
+    assert_eq!(heartbeats(ends(story, Exit::Partial, "has lost its lock")), [125]);
+    assert_eq!(heartbeats(ends(&format!("{story}\nhelp"), Exit::Done, "still wanted")), [150]);
+}
+
+#[test]
+fn an_apply_during_an_alarm_makes_older_plans_stale() {
+    let story = "cluster m1 m2 m3\nfill 1\nplan --restart m2\napply --restart m3\napply-saved 0";
+    ends(story, Exit::Stale, "has been changed since this plan was made");
 }

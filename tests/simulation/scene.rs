@@ -13,6 +13,7 @@ use etcdplan::url::Url;
 use tokio::sync::watch;
 
 use crate::laws::{Effect, Judge};
+use crate::operator::Life;
 use crate::story::{Accident, Blow, Mishap, Moment, Site, Target};
 use crate::world::{SECOND, World};
 
@@ -39,6 +40,8 @@ pub struct State {
     pub interrupts: watch::Sender<u32>,
     /// The mishap that has not happened yet. Its number counts down.
     pub mishap: Option<Mishap>,
+    /// Who works on the cluster while this command is suspended.
+    pub second_operator: Option<Box<Life>>,
     is_killed: bool,
     wakes_at: Option<Duration>,
 }
@@ -57,6 +60,7 @@ impl Scene {
             lease: None,
             interrupts: watch::Sender::new(0),
             mishap,
+            second_operator: None,
             is_killed: false,
             wakes_at: None,
         })))
@@ -144,6 +148,11 @@ impl Scene {
                 return Err(Failed);
             }
             Blow::Accident(Accident::Slow) => self.with(|state| state.world.starts_slowly = true),
+            Blow::Accident(Accident::Suspend) => self.with(|state| {
+                if let Some(second) = &mut state.second_operator {
+                    second.overtake(&mut state.world, &mut state.judge);
+                }
+            }),
         }
         Ok(())
     }
@@ -153,6 +162,12 @@ impl State {
     fn mishap_at(&mut self, target: Target) -> Option<Mishap> {
         let mishap = self.mishap.as_mut().filter(|mishap| mishap.target == target)?;
         mishap.nth -= 1;
+        // No check of a client covers the moment before its request. Only etcd can, for a key, by checking the lock.
+        if mishap.blow == Blow::Accident(Accident::Suspend)
+            && (target != Target::Write || self.lease.is_none())
+        {
+            mishap.moment = Moment::After;
+        }
         self.mishap.take_if(|mishap| mishap.nth == 0)
     }
 
@@ -171,14 +186,14 @@ impl State {
         }
     }
 
+    pub fn has_lock(&self) -> bool {
+        let lock = self.world.leading().and_then(|replica| replica.lock);
+        lock.zip(self.lease).is_some_and(|(lock, (taken_at, _))| lock.taken_at == taken_at)
+    }
+
     fn renew_lock(&mut self) {
         let Some((taken_at, renewed_at)) = self.lease else { return };
-        let is_ours = self
-            .world
-            .leading()
-            .and_then(|replica| replica.lock)
-            .is_some_and(|lock| lock.taken_at == taken_at);
-        if self.world.now >= renewed_at + RENEWAL && is_ours && self.reaches_leader() {
+        if self.world.now >= renewed_at + RENEWAL && self.has_lock() && self.reaches_leader() {
             self.world.renew_lease();
             self.lease = Some((taken_at, self.world.now));
         }

@@ -78,6 +78,8 @@ pub struct File {
     pub minor: u16,
     /// In units of 16 MiB. `None`: the file has no such line.
     pub quota: Option<u64>,
+    /// In milliseconds. Unlike the quota, etcd does not report it.
+    pub heartbeat: Option<u64>,
 }
 
 /// `m2`, or with all marks `m2@12:2390+/tls/copy/learner`. `+` is another client port.
@@ -175,6 +177,8 @@ pub enum Accident {
     Hang,
     /// The next etcd needs 6 s to start.
     Slow,
+    /// The process stands still until its lock has expired, and a second operator has applied another heartbeat.
+    Suspend,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString)]
@@ -200,7 +204,7 @@ pub enum Target {
     Write,
 }
 
-/// `reboot 2`: what happens to a host. `fill` ignores the host.
+/// `reboot 2`: what happens to a host. `fill` and `grow` ignore the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
     pub kind: FaultKind,
@@ -223,6 +227,8 @@ pub enum FaultKind {
     NoHash,
     /// The history fills the database.
     Fill,
+    /// The database grows to three quarters of the smallest quota, which raises no alarm.
+    Grow,
     /// The disk of the data has no room for a start.
     FullDisk,
     ReadOnly,

@@ -29,7 +29,9 @@ pub const NETWORK: &str = "10.0.0";
 pub const SECOND: Duration = Duration::from_secs(1);
 
 pub const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
+pub const HEARTBEAT: &str = "ETCD_HEARTBEAT_INTERVAL";
 const DEFAULT_QUOTA: u64 = 2 << 30;
+const DEFAULT_HEARTBEAT: u64 = 100;
 
 /// How long a host is off during a reboot that etcdplan has requested.
 const BOOT: Duration = Duration::from_secs(4);
@@ -114,6 +116,7 @@ pub struct Settings {
     pub peer_urls: Urls,
     pub client_urls: Urls,
     pub quota: u64,
+    pub heartbeat: u64,
     /// The name and the peer URLs of each member in `initial-cluster`.
     pub initial_cluster: Vec<(Name, Urls)>,
     /// Without data, the member begins a cluster with this token. Otherwise it joins one.
@@ -167,13 +170,16 @@ impl World {
         serde_json::from_str(self.leading()?.keys.get(etcdplan::internal::LAST_APPLY_KEY)?).ok()
     }
 
-    /// The quota that this record gives each member.
-    pub fn recorded_quotas(&self) -> BTreeMap<MemberId, u64> {
+    /// The value of a setting that this record gives each member.
+    pub fn recorded(&self, setting: &str) -> BTreeMap<MemberId, u64> {
         let record = self.last_apply().unwrap_or_default();
         let members = record["settings"]["members"].as_object().into_iter().flatten();
         members
             .filter_map(|(id, given)| {
-                Some((id.parse().ok()?, quota_in_effect(Some(&given[QUOTA].as_str()?.to_owned()))))
+                Some((
+                    id.parse().ok()?,
+                    in_effect(setting, Some(&given[setting].as_str()?.to_owned())),
+                ))
             })
             .collect()
     }
@@ -203,6 +209,7 @@ impl World {
                 peer_urls: listed.peer_urls.clone(),
                 client_urls: Urls::observed(&[entry.client_url(NETWORK)]),
                 quota: file.quota_bytes().unwrap_or(DEFAULT_QUOTA),
+                heartbeat: file.heartbeat.unwrap_or(DEFAULT_HEARTBEAT),
                 initial_cluster: initial_cluster.clone(),
                 token: Some(String::new()),
                 forces_new_cluster: false,
@@ -238,7 +245,9 @@ impl World {
     pub fn suffer(&mut self, Fault { kind, host: number }: Fault) {
         let host = self.host(number);
         match kind {
-            _ if host.power == Power::Gone && kind != FaultKind::Fill => {}
+            FaultKind::Fill => self.fill(),
+            FaultKind::Grow => self.grow(),
+            _ if host.power == Power::Gone => {}
             FaultKind::Reboot | FaultKind::On => {
                 if kind == FaultKind::Reboot || host.power == Power::Off {
                     (host.power, host.process) = (Power::On, None);
@@ -259,7 +268,6 @@ impl World {
                 host.only_minor = runs.filter(|minor| *minor == host.installed).or(host.only_minor);
             }
             FaultKind::NoHash => host.gives_no_hash = true,
-            FaultKind::Fill => self.fill(),
             FaultKind::FullDisk
             | FaultKind::ReadOnly
             | FaultKind::Unmounted
@@ -447,6 +455,12 @@ impl Host {
     }
 }
 
+impl Settings {
+    pub fn get(&self, setting: &str) -> u64 {
+        if setting == QUOTA { self.quota } else { self.heartbeat }
+    }
+}
+
 impl Data {
     pub fn new(member: MemberId, replica: Rc<Replica>) -> Self {
         let (format, file_size) = (replica.version, replica.in_use());
@@ -472,6 +486,7 @@ pub fn host_number(address: &str) -> u8 {
 }
 
 /// An empty variable is one that was removed.
-pub fn quota_in_effect(variable: Option<&String>) -> u64 {
-    variable.and_then(|bytes| bytes.parse().ok()).unwrap_or(DEFAULT_QUOTA)
+pub fn in_effect(setting: &str, variable: Option<&String>) -> u64 {
+    let default = if setting == QUOTA { DEFAULT_QUOTA } else { DEFAULT_HEARTBEAT };
+    variable.and_then(|number| number.parse().ok()).unwrap_or(default)
 }

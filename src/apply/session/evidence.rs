@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Clock as _, Etcd as _};
+use crate::backend::{Backend, Clock as _, Etcd as _, Hosts as _};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
@@ -117,6 +117,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 .unwrap_or_default(),
             features: self.chores.evidence.features(),
             installs: self.chores.installs.records.unproven(&self.progress.seen),
+            quotas_on_hosts: self.backend.hosts().next_quotas(),
             ..Evidence::default()
         };
         Recording { live: self.progress.seen.clone(), evidence }

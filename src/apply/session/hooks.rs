@@ -106,6 +106,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return out_of_service::defer(&*self.etcd, &self.progress.seen, member.id);
         }
         let Err(why) = out_of_service::write(&*self.etcd, member.id).await else { return Ok(()) };
+        Box::pin(self.confirm_lock()).await?;
         out_of_service::defer(&*self.etcd, &self.progress.seen, member.id)?;
         self.tell(format!(
             "only this machine has recorded that `afterStart` is due for {member}: {why}"
@@ -134,6 +135,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if hook == Hook::Install {
             self.record_intent().await?;
         }
+        Box::pin(self.confirm_lock()).await?;
         let line = Text::from(format!("running the hook `{hook}` for {member}"));
         self.backend.write_journal(JournalLine::Remark(line.as_str()))?;
         self.operator.show(Event::Output(&line));

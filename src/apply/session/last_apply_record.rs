@@ -138,9 +138,18 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// Records that the change is finished or, for the next run, the last restart.
-    pub(super) async fn record_end(&mut self, is_finished: bool) {
-        // If this run has lost the lock, the record may now belong to another apply.
+    /// Records that the change is finished or, for the next run, the last restart. Fails only if the record may now belong
+    /// to another apply: what this run has seen is then no longer known to be true.
+    pub(super) async fn record_end(&mut self, is_finished: bool) -> Result<(), Finding> {
+        // etcd rejects the writes of a run that has lost its lock. A run that has had none must look for itself.
+        if !self.lock.is_held()
+            && self.history.has_acted
+            && self.progress.seen.leader.is_some()
+            && let Ok(now) = self.etcd.look().await
+            && let Some(overtaken) = now.apply_since(&self.plan.base, &self.plan.plan_id)
+        {
+            return Err(overtaken);
+        }
         let has_lock = !self.lock.may_be_lost();
         self.confirm_starts();
         // The run has acted only while there was no leader, so it has recorded nothing yet.
@@ -163,9 +172,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             | Record::Written(_)
             | Record::Unwritable => Ok(()),
         };
-        if let Err(finding) = written {
-            self.say_unrecorded("how far this apply has come", &finding);
+        match written {
+            Err(lost) if lost.code == code::LOST_LOCK => return Err(lost),
+            Err(finding) => self.say_unrecorded("how far this apply has come", &finding),
+            Ok(()) => {}
         }
+        self.confirm_lock().await
     }
 
     /// Gives the cluster the records that have waited on this machine.
@@ -181,6 +193,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
+        // During an alarm, etcd cannot check the lock.
+        Box::pin(self.confirm_lock()).await?;
         let is_finished = matches!(state, ApplyState::Finished);
         let written = last_apply::write(
             &*self.etcd,

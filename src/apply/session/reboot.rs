@@ -114,6 +114,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         };
         if !self.chores.reboots.record.has_begun(member.id) {
             self.record_request(&member).await?;
+            self.confirm_lock().await?;
         }
         // Otherwise the host has booted, and the step waits for something else, such as the planned version.
         let Some(Reboot::Requested { boot, .. }) =

@@ -1,5 +1,7 @@
 //! How a run keeps the record of the members' settings true. `last_apply_record.rs` writes it.
 
+use std::mem;
+
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::backend::Backend;
@@ -14,6 +16,8 @@ use crate::evidence::given_settings::GivenSettings;
 pub(super) struct SettingsState {
     pub stored: GivenSettings,
     pub current: GivenSettings,
+    /// The actions after which another apply may have worked, because this run had no lock yet.
+    pub unwatched: Vec<Action>,
 }
 
 impl SettingsState {
@@ -34,7 +38,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             current.forget_values();
         }
         self.plan.add_found_settings(&mut current);
-        self.record.settings = SettingsState { stored, current };
+        let mut unwatched = mem::take(&mut self.record.settings.unwatched);
+        // Another apply would have left a record.
+        unwatched.retain(|_| !stored.0.is_empty());
+        self.record.settings = SettingsState { stored, current, unwatched };
     }
 
     /// Marks the settings that an action is about to change as unknown.
@@ -48,12 +55,18 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Takes in the settings of each start that was performed, and then seen.
     pub(super) fn confirm_starts(&mut self) {
-        for step in self.plan.steps.iter().take(self.history.steps_done) {
+        for step in &self.plan.steps {
             if self.progress.done.contains(&step.action)
                 && let Some(id) = self.recorded_member_started_by(&step.action)
                 && let Some(entry) = self.plan.entry_for(step)
             {
-                self.record.settings.current.confirm(id, &entry);
+                // In an outage, the start may have come before the record could be read.
+                self.record.settings.current.begin_start(id, &entry);
+                if step.id <= self.history.steps_done
+                    && !self.record.settings.unwatched.contains(&step.action)
+                {
+                    self.record.settings.current.confirm(id, &entry);
+                }
             }
         }
     }

@@ -11,7 +11,11 @@ use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
+use crate::etcd::lock::lost_lock;
 use crate::etcd::{LockAttempt, check_lock_age};
+
+/// In this time another apply may have come and gone. No run that only waits for an election is away for so long.
+const LONG_ABSENCE: Duration = MAX_AGE.saturating_mul(2);
 
 /// The lock that keeps other applies out.
 pub(super) enum RunLock<E: Etcd> {
@@ -107,6 +111,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
     pub(super) async fn hold_lock(&mut self) -> Result<(), Finding> {
         let (now, can_lock) = (self.etcd.now(), self.can_lock());
+        if let RunLock::Wanted { since } = self.lock
+            && now.saturating_sub(since) > LONG_ABSENCE
+        {
+            self.record.settings.unwatched.clone_from(&self.progress.done);
+        }
         match &mut self.lock {
             RunLock::Held(lease) if can_lock => check_lock_age(lease.age(), MAX_AGE),
             RunLock::Wanted { since } if can_lock => {
@@ -134,6 +143,20 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
+    /// Fails if this process was suspended for so long that another apply may have had the lock. Without a leader, no lock
+    /// is renewed, and none is taken either.
+    pub(super) async fn confirm_lock(&mut self) -> Result<(), Finding> {
+        let is_old = |lock: &RunLock<_>| lock.age().is_some_and(|age| age > LONG_ABSENCE);
+        if !is_old(&self.lock) || self.progress.seen.leader.is_none() {
+            return Ok(());
+        }
+        let has_leader = self.etcd.look().await.is_ok_and(|now| now.leader.is_some());
+        if has_leader {
+            self.wait_for_renewal().await;
+        }
+        if has_leader && is_old(&self.lock) { Err(lost_lock()) } else { Ok(()) }
+    }
+
     async fn take_lock(&mut self, wanted_since: Duration) -> Result<(), Finding> {
         let attempt = self.etcd.try_lock().await;
         let waited = self.etcd.now().saturating_sub(wanted_since);
@@ -148,9 +171,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 let local =
                     self.etcd.lock_locally(self.progress.seen.cluster_id).map_err(no_lock)?;
                 self.say(warning.message);
+                // The raft index tells an older plan from this run's record. Taking the lock would have advanced it.
+                self.etcd.append_entry().await;
                 RunLock::Local { _until_dropped: local }
             }
         };
+        // What was read without a quorum may be outdated.
+        if self.record.status == Record::Other {
+            self.record.status = Record::Unread;
+        }
         Ok(())
     }
 }

@@ -108,6 +108,21 @@ pub(crate) async fn write(
     Err(failure)
 }
 
+/// An observation with the record that waits on this machine, unless the cluster is known to have a newer one.
+pub(crate) async fn with_deferred(etcd: &impl Etcd, mut seen: Observation) -> Observation {
+    let deferred = Deferred::load(etcd, &seen);
+    let Some(waiting) = deferred.last_value(LAST_APPLY_KEY) else { return seen };
+    let Ok(waiting) = json::read::<LastApply>(waiting) else { return seen };
+    let counts = match in_cluster(etcd, &seen).await {
+        Ok(present) => deferred.value(LAST_APPLY_KEY, present.as_deref()).is_some(),
+        Err(_) => seen.last_apply.iter().all(|last| last.raft_index < waiting.raft_index),
+    };
+    if counts {
+        seen.last_apply = Some(waiting);
+    }
+    seen
+}
+
 /// The newest record, which may still wait on this machine. The error is etcd's message.
 async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, String> {
     let present = in_cluster(etcd, seen).await?;
@@ -128,13 +143,13 @@ pub(crate) async fn intent(
     seen: &Observation,
 ) -> Result<Option<Intent>, Finding> {
     if seen.last_apply.as_ref().is_none_or(|last| last.finished) {
-        if Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY).is_none() {
-            return Ok(None);
-        }
-        // The CORRUPT alarm also blocks reads, and must not block its own remedy.
-        return Ok(read_intent(etcd, seen).await.unwrap_or_default());
+        return Ok(None);
     }
-    read_intent(etcd, seen).await
+    match read_intent(etcd, seen).await {
+        // The CORRUPT alarm also blocks reads, and must not block its own remedy.
+        Err(_) if Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY).is_some() => Ok(None),
+        intent => intent,
+    }
 }
 
 /// The reboots of an unfinished apply. An observation lacks the record if it has asked a member that was just going

@@ -48,7 +48,7 @@ impl Etcd for Cluster {
         self.for_lost_cluster(lost, more)
     }
 
-    async fn look(&self) -> Result<Observation, Vec<Finding>> {
+    async fn ask_members(&self) -> Result<Observation, Vec<Finding>> {
         self.look().await
     }
 
@@ -220,7 +220,7 @@ impl Etcd for Cluster {
 
 impl Lease for Lock {
     fn age(&self) -> Duration {
-        self.renewed_at().elapsed()
+        self.age()
     }
 
     async fn release(self) {

@@ -1,11 +1,13 @@
 //! [`Hosts`] through a real driver.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::backend::{Hosts, OnCopy, Say};
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::member::MemberId;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::given_settings::GivenSettings;
@@ -29,6 +31,10 @@ impl Hosts for Machines {
 
     async fn check(&mut self, plan: &Document) -> Result<Vec<Finding>, Vec<Finding>> {
         self.check_hosts(plan, plan.settings()).await
+    }
+
+    fn next_quotas(&self) -> BTreeMap<Name, Size> {
+        self.next_quotas.clone()
     }
 
     fn lacks_room_to_keep(&self, member: MemberId) -> bool {

@@ -28,6 +28,8 @@ pub(crate) const NO_EFFECT_YET: &str = "E0428";
 pub(crate) const INTERRUPTED: &str = "E0430";
 /// The step of `--until` is done.
 pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
+/// The run is no longer sure that it holds the lock.
+pub(crate) const LOST_LOCK: &str = "E0432";
 /// A hook has failed, or cannot be run.
 pub(crate) const HOOK_FAILED: &str = "E0438";
 /// The plan is not the change that `--expect` names.

@@ -29,7 +29,7 @@ pub(super) fn tuning(
         let key = Key::named(name);
         flags.get(&key).or(of_file.get(&key)).map(String::as_str).filter(|value| !value.is_empty())
     };
-    let number = |name| setting(name)?.parse().ok();
+    let number = |name| Key::number(setting(name)?);
     // Whoever passes even the member's URLs as flags is taken to pass all settings that way.
     let uses_flags = flags.contains_key(&Key::named("ETCD_ADVERTISE_CLIENT_URLS"));
     let sees_all =

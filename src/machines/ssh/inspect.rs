@@ -2,6 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::survey::{DiskState, HostStates};
+use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::DataState;
 use crate::evidence::v2::Inspection;
 use crate::machines::data_owner::Inspected;
@@ -22,6 +23,8 @@ impl SshDriver {
         let Some(found) = self.read_data(job, &probed).await? else {
             return Ok(Inspected::Empty);
         };
+        let quota = probed.facts.settings().and_then(|values| quota_setting(values.get(QUOTA)));
+        states.quotas.extend(quota.map(|quota| (name(), quota)));
         let (disk, own) = (&found.disk, job.entry.as_ref().map(|entry| &entry.peer_urls));
         let listed = disk.current_list().iter().find(|member| member.id == disk.member);
         // Test the connections to the old peers only if the member has a new address in the file. Otherwise they

@@ -18,7 +18,16 @@ use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::request::{Request, Task};
 use crate::topology::{MemberSpec, Topology};
 
-/// Puts the record into the plan if its file has the policy. Returns the members to restart.
+/// If the file has the policy, every plan that may start a member shows the settings that it changes, and records them.
+pub(crate) fn add_record(draft: &mut Draft, seen: &Recording, request: &Request) {
+    let may_start = !matches!(request.task, Task::Upkeep(_) | Task::Destroy);
+    if request.syncs_settings && may_start && seen.evidence.unread_keys.is_none() {
+        let given = seen.evidence.settings.clone();
+        draft.requires.sync_settings = Some(SettingsBase { given, found: BTreeSet::new() });
+    }
+}
+
+/// Corrects that record by what the members and the hosts show. Returns the members to restart.
 pub(crate) fn compare(
     draft: &mut Draft,
     seen: &Recording,
@@ -40,7 +49,7 @@ pub(crate) fn compare(
         draft.add([Finding::warning(code::OTHER_SETTINGS, message)]);
         return Ok(restarts);
     }
-    let mut base = SettingsBase { given: seen.evidence.settings.clone(), found: BTreeSet::new() };
+    let mut base = draft.requires.sync_settings.take().unwrap_or_default();
     for (entry, live) in pair(&draft.topology, &seen.live)?.kept {
         let differs = |given: &GivenSettings| !given.changes(Some(live.id), entry).is_empty();
         correct_quota(&mut base.given, live);
@@ -63,7 +72,7 @@ pub(crate) fn compare(
 fn correct_quota(given: &mut GivenSettings, live: &LiveMember) {
     let recorded = given.0.get_mut(&live.id).and_then(|given| given.get_mut(&Key::named(QUOTA)));
     if let (Some(Some(recorded)), Some(quota)) = (recorded, live.quota)
-        && recorded.parse::<u64>().is_ok_and(|bytes| bytes != 0)
+        && Key::number(recorded).is_some_and(|bytes| bytes != 0 && bytes != quota.0)
     {
         *recorded = quota.0.to_string();
     }
@@ -71,7 +80,9 @@ fn correct_quota(given: &mut GivenSettings, live: &LiveMember) {
 
 /// A warning for each member that keeps other settings because it is down.
 pub(crate) fn left_out(plan: &Document) -> Vec<Finding> {
-    let Some(base) = plan.settings_base() else { return Vec::new() };
+    let Some(base) = plan.settings_base().filter(|_| !plan.is_recovery()) else {
+        return Vec::new();
+    };
     let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
     let warnings = kept.filter_map(|change| {
         let (name, changes) =
@@ -117,6 +128,19 @@ impl Document {
             }
             _ => Vec::new(),
         }
+    }
+
+    /// The same for people. etcd reports its quota, so that old value needs no record.
+    pub(crate) fn shown_settings(&self, step: &Step) -> Vec<ChangedSetting> {
+        let mut shown = self.changed_settings(step);
+        if let Some((quota, to)) = self.changed_quota(step, &self.base).zip(self.given_quota(step))
+        {
+            let (key, from) = (Key::named(QUOTA), Some(quota.from.0.to_string()));
+            shown.retain(|change| change.key != key);
+            shown
+                .insert(shown.partition_point(|it| it.key < key), ChangedSetting { key, from, to });
+        }
+        shown
     }
 
     /// The entry of a step's member, with an empty value for each setting that the step removes.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
@@ -79,13 +79,6 @@ fn choose(
     // A new plan shows the cluster as it is now, so it is preferred. But it would take `--replace` to mean the new
     // member, and would not know the old host of a member that is being moved.
     let is_moving = is_between_hosts(&interrupted.plan, interrupted.done);
-    // The interrupted plan has judged the quotas by the sizes that the databases had then.
-    let refuses_quota = |found: &Finding| {
-        found.code == code::QUOTA_TOO_SMALL && found.severity == Severity::Refusal
-    };
-    if !is_moving && fresh.findings.iter().any(refuses_quota) {
-        return instead(fresh);
-    }
     // Without a quorum it would only wait for the lock, and a new plan says how the quorum comes back.
     let needs_quorum = interrupted.rest().first().is_some_and(|step| step.op().changes_members());
     let waits = if is_moving { !interrupted.plan.limits.allow_outage } else { needs_quorum };

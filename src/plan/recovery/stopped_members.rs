@@ -55,7 +55,6 @@ pub(in crate::plan) fn plan(
 pub(super) fn propose(
     draft: &mut Draft,
     roster: &Roster<'_>,
-    remains: &Remains,
     named: &BTreeSet<Name>,
 ) -> Result<Proposal, Vec<Finding>> {
     let is_named = |entry: &&RosterEntry<'_>| named.contains(&entry.name);
@@ -63,8 +62,6 @@ pub(super) fn propose(
     let members = restart::quorum(roster, may_take_part).ok_or_else(|| too_few(roster))?;
     let mut proposal = restart::propose(draft, roster, &members, may_take_part)?;
     permit(proposal.steps.iter().filter_map(|step| goes_too_far(step, roster)).collect())?;
-
-    add_sizes(&mut draft.plan.base, roster, remains);
 
     let left_alone = roster.members.iter().filter(is_named).filter_map(|entry| {
         if entry.runs() {
@@ -103,20 +100,6 @@ fn why_unfit(entry: &RosterEntry<'_>) -> Option<String> {
         None => "has a disk that was not read",
     };
     Some(format!("{} {why}", entry.name))
-}
-
-/// The sizes are what the quotas are judged by. With an alarm, writes are blocked whatever the quota is.
-fn add_sizes(base: &mut Observation, roster: &Roster<'_>, remains: &Remains) {
-    if remains.databases.values().any(|database| database.has_alarm) {
-        return;
-    }
-    for member in &mut base.members {
-        let entry = roster
-            .members
-            .iter()
-            .find(|entry| entry.data().is_some_and(|disk| disk.member == member.id));
-        member.db_size = entry.and_then(|entry| remains.databases.get(&entry.name)?.db_size);
-    }
 }
 
 /// A stop, and the start of an etcd that somebody has disabled, are decisions for `recover`.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
@@ -10,7 +10,8 @@ use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{Container, DataState, HostFacts, Owner, Unit};
 use crate::plan::host_settings::data_dir;
 use crate::plan::progress::stale::disks::another_recovery;
-use crate::plan::start_obstacles::Start;
+use crate::plan::start_obstacles::{Occasion, Start};
+use crate::safety::{NextQuota, Situation};
 
 /// Checks that etcd will use the directory that was probed. The other checks and the guards of the scripts
 /// cover only that directory.
@@ -209,25 +210,22 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     [[&*data.path, &*data.real_path]].into_iter().chain(log).filter_map(problem).collect()
 }
 
-/// A member whose quota is below the size of the database raises the NOSPACE alarm for the whole cluster. The plan
-/// itself checks a quota that the file sets.
+/// Asks the rule book about a start that the host makes by itself. The gate judges those that a step makes.
 pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
-    let is_in_file = start.job.entry.iter().any(|entry| entry.host.env.contains_key(QUOTA));
-    if is_in_file || start.job.replaces_cluster() || start.facts.stored.is_none() {
-        return Vec::new();
-    }
-    let quota = quota_setting(start.values.get(&Key::named(QUOTA)));
-    let voters = start.members.iter().filter(|member| member.role == Role::Voter);
-    let size = voters.filter_map(|member| member.db_size).max();
-    // A full cluster can still replace a member with the quota that it has.
-    let others = start.members.iter().filter_map(|member| member.quota).min();
-    let present = start.job.live.as_ref().and_then(|live| live.quota).or(others);
-    let quota = quota.filter(|quota| present.is_none_or(|present| *quota < present));
-    let Some((quota, size)) = quota.zip(size).filter(|(quota, size)| quota < size) else {
+    let is_judged = start.occasion != Occasion::AsPlanned && start.facts.stored.is_some();
+    let Some(quota) = quota_setting(start.values.get(QUOTA)).filter(|_| is_judged) else {
         return Vec::new();
     };
-    start
-        .refusal(format!("the member's quota is {quota}, but the size of the database is {size}"))
-        .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", 2 * size.0))
-        .into()
+    let voters = start.members.iter().filter(|member| member.role == Role::Voter);
+    let size = voters.filter_map(|member| member.db_size).max();
+    let others = start.members.iter().filter_map(|member| member.quota).min();
+    let present = start.job.live.as_ref().and_then(|live| live.quota).or(others);
+    let next = NextQuota { quota, present, size, situation: Situation::Restart };
+    let found = next.finding(&start.job.member).filter(|it| it.severity > Severity::Warning);
+    let on_host = |it: Finding| Finding {
+        details: it.details,
+        help: it.help,
+        ..start.refusal(it.message.as_str())
+    };
+    found.map(on_host).into_iter().collect()
 }

@@ -62,7 +62,7 @@ fn was_edited(key: &Key, recorded: &str, member: &LiveMember, hosts: &Hosts) -> 
     let on_host = facts.and_then(HostFacts::settings).filter(|_| key.is_known());
     let quota = member.quota.filter(|_| key.as_str() == QUOTA && recorded != "0");
     on_host.is_some_and(|values| !key.is_same(values.get(key).map(String::as_str), Some(recorded)))
-        || quota.is_some_and(|quota| quota.0.to_string() != recorded)
+        || quota.is_some_and(|quota| Some(quota.0) != Key::number(recorded))
 }
 
 fn not_repeated(name: &str) -> Finding {

@@ -43,6 +43,7 @@ const NEVER: &[&str] = &[
 /// The operator has the time to wait, and accepts what the help says that it costs.
 const ALWAYS: &[&str] = &[
     "if the cause has passed",
+    "if this change is still wanted",
     "if the other apply has crashed",
     "if that apply is no longer running",
     "if the learner never catches up",

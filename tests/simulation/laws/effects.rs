@@ -35,6 +35,8 @@ impl Judge {
     }
 
     fn check_effect(&mut self, effect: Effect<'_>, plan: &Document, world: &World, site: &Site) {
+        let is_late = self.command.is_overtaken && !matches!(effect, Effect::Key);
+        self.require(!is_late, Law::CurrentPlan, "a run goes on after another has overtaken it");
         match effect {
             Effect::Call(action) => self.before_action(action, plan, world, site),
             Effect::Job(job) => {
@@ -150,9 +152,9 @@ impl Judge {
             Law::CurrentPlan,
             format_args!("a finished plan acts again: {kind:?}"),
         );
-        let Some(replica) = world.leading().filter(|_| plan.purpose() == Purpose::Change) else {
+        if world.leader().is_none() || plan.purpose() != Purpose::Change {
             return;
-        };
+        }
         self.require(
             self.command.has_locked,
             Law::CurrentPlan,
@@ -167,9 +169,7 @@ impl Judge {
             Law::CurrentPlan,
             format_args!("a plan acts after a later one has: {kind:?}"),
         );
-        if replica.lock.is_some() && !replica.has_alarm {
-            self.last_change = Some((plan.plan_id.clone(), world.now));
-        }
+        self.last_change = Some((plan.plan_id.clone(), world.now));
     }
 
     /// An action that is no step must be one that the shown plan has announced for a step of that member.
@@ -315,8 +315,8 @@ impl Judge {
                 Law::UnknownIsNotGood,
                 "the older etcd starts on data that is not converted",
             );
-            self.check_quota(job, host, plan, site);
         }
+        self.check_quota(job, host, plan, world, site);
         let is_wrong = host.is_installed_by_hook
             && host.untried_since.is_some()
             && is_other

@@ -1,10 +1,10 @@
 //! What must hold when an apply has ended.
 
 use crate::laws::Exemption;
+use crate::laws::settings::announces_alarm;
 use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Accident, Blow};
-use crate::world::QUOTA;
 use crate::world::{Host, World};
 use etcdplan::internal::{Document, Exit, Purpose, StepKind};
 use etcdplan::member::Role;
@@ -61,11 +61,16 @@ impl Judge {
         );
     }
 
-    /// Nobody else works on the cluster during a command. So its lock and its fresh plan must last.
+    /// Unless a command is suspended, nobody else works on the cluster. So its lock and its fresh plan must last.
     fn check_reason_to_stop(&mut self, output: &Output) {
         let ends_with = |code| output.findings.first().is_some_and(|why| why.code == code);
         let has_hung = self.command.blow == Some(Blow::Accident(Accident::Hang));
-        let holds = !ends_with("E0432") || self.exempts(Exemption::JobHasHung, has_hung);
+        let holds = !ends_with("E0432")
+            || self.exempts(Exemption::JobHasHung, has_hung)
+            || self.exempts(
+                Exemption::RunWasSuspended,
+                self.command.blow == Some(Blow::Accident(Accident::Suspend)),
+            );
         self.require(holds, Law::ThereIsAWayOut, "a run gives up its lock");
         let is_untouched = output.is_from_file && !output.has_acted && self.command.blow.is_none();
         self.require(
@@ -76,7 +81,9 @@ impl Judge {
     }
 
     fn check_goal(&mut self, plan: &Document, output: &Output, world: &World) {
-        let had_alarm = self.command.had_alarm;
+        let is_new_alarm = !self.command.had_alarm
+            && world.leading().is_some_and(|replica| replica.has_alarm)
+            && !self.exempts(Exemption::AlarmWasAnnounced, announces_alarm(plan));
         let mut done = |holds, how: &str| {
             self.require(holds, Law::DoneMeansSeen, format_args!("exit code 0, but {how}"));
         };
@@ -90,12 +97,7 @@ impl Judge {
             );
         }
         let Some(replica) = world.leading() else { return done(false, "there is no quorum") };
-        done(
-            had_alarm
-                || !replica.has_alarm
-                || !matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep),
-            "there is a new alarm",
-        );
+        done(!is_new_alarm, "there is a new alarm");
         let all_serve =
             replica.members.iter().all(|member| world.serves(replica.cluster, member.id));
         done(all_serve || !plan.steps.is_empty(), "a member is down, and nothing was planned");
@@ -153,12 +155,9 @@ impl Judge {
                 .steps
                 .iter()
                 .any(|step| starts(step) && StepKind::of(&step.action) == StepKind::Restart);
-            let has_quota = entry
-                .host
-                .env
-                .get(QUOTA)
-                .is_none_or(|quota| *quota == process.settings.quota.to_string());
-            done(has_quota || !is_restarted, "a member that was restarted has its old settings");
+            let mut env = entry.host.env.iter();
+            let has_all = env.all(|(name, value)| *value == process.settings.get(name).to_string());
+            done(has_all || !is_restarted, "a member that was restarted has its old settings");
         }
     }
 }

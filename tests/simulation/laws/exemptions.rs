@@ -22,11 +22,15 @@ pub enum Exemption {
     StartIsUnconfirmed,
     /// The lock has expired while the run waited for a job that hung.
     JobHasHung,
+    /// The lock has expired while the process stood still.
+    RunWasSuspended,
+    /// The plan has said that the NOSPACE alarm will block writes.
+    AlarmWasAnnounced,
     /// The run's mishap has hit the hook that was to put the newer etcd back, or has ended the run before it.
     MishapBeforeThePutBack,
     /// The plan removes a member, which no hook may block, and so it only warns of this member's older etcd.
     RemovalGoesFirst,
-    /// Neither at the review nor now has the cluster a record of the member's old value.
+    /// Neither at the review nor now has the cluster a record of the member's old value, and no quota is cut.
     OldValueIsUnrecorded,
     /// Writes are only in a copy, or an election has discarded them before `doctor` was asked. It says so, and its second
     /// way keeps them, but the operator takes the first.

@@ -1,16 +1,13 @@
 //! With `policy.syncSettings`, the record of the settings is true, and a finished apply leaves no member with others.
 
-use etcdplan::amount::Size;
 use etcdplan::internal::{Document, Exit, Job, Purpose};
 
 use crate::laws::Exemption;
 use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Accident, Blow, Site};
-use crate::world::World;
 use crate::world::driver::{settings, starts};
-use crate::world::quota_in_effect;
-use crate::world::{Host, QUOTA};
+use crate::world::{HEARTBEAT, Host, QUOTA, World, in_effect};
 
 impl Judge {
     pub fn check_settings(&mut self, plan: &Document, output: &Output, world: &World, site: &Site) {
@@ -28,13 +25,15 @@ impl Judge {
         if is_complete && world.takes_writes() && !is_write_lost {
             self.unrecorded.retain(|_, why| *why != Exemption::StartedDuringAnAlarm);
         }
-        let (record, wanted) = (world.recorded_quotas(), plan.topology.host.env.get(QUOTA));
-        for (member, host) in members(world) {
+        let records = [QUOTA, HEARTBEAT].map(|setting| (setting, world.recorded(setting)));
+        let pairs = members(world).flat_map(|member| records.iter().map(move |it| (member, it)));
+        for ((member, host), (setting, record)) in pairs {
             let Some(process) = &host.process else { continue };
-            let (has, recorded) = (process.settings.quota, record.get(&member.id).copied());
+            let wanted = plan.topology.host.env.get(*setting);
+            let (has, recorded) = (process.settings.get(setting), record.get(&member.id).copied());
             // A setting that was never recorded is not etcdplan's to remove.
             let is_as_wanted =
-                has == quota_in_effect(wanted) || (wanted.is_none() && recorded.is_none());
+                has == in_effect(setting, wanted) || (wanted.is_none() && recorded.is_none());
             let is_named = output.mentions(&format!("{} is down", process.settings.name));
             self.require(
                 !is_done || is_as_wanted || is_named,
@@ -88,17 +87,33 @@ impl Judge {
         };
     }
 
-    /// A start must not lower a quota below the size that the plan has seen.
-    pub(super) fn check_quota(&mut self, job: &Job, host: &Host, plan: &Document, site: &Site) {
-        let Some(seen) = job.live.as_ref().and_then(|live| plan.base.member(live.id)) else {
-            return;
-        };
-        let next = Some(Size(settings(job, host, site.driver).quota));
-        let is_too_small = next < seen.db_size && next < seen.quota;
+    /// No start of any plan lowers a quota below the size that the database really has.
+    pub(super) fn check_quota(
+        &mut self,
+        job: &Job,
+        host: &Host,
+        plan: &Document,
+        world: &World,
+        site: &Site,
+    ) {
+        let leader = world.leader().map(|number| &world.hosts[&number]);
+        let source = if host.data.is_some() { Some(host) } else { leader };
+        let Some(size) = source.and_then(|it| Some(it.data.as_ref()?.file_size)) else { return };
+        let quotas = members(world).filter_map(|(_, it)| Some(it.stored.as_ref()?.quota));
+        let next = settings(job, host, site.driver).quota;
+        let is_lower = quotas.min().is_none_or(|least| next < least);
+        let holds = next > size
+            || !is_lower
+            || self.exempts(Exemption::AlarmWasAnnounced, announces_alarm(plan));
         self.require(
-            !is_too_small,
+            holds,
             Law::CheckBeforeYouStop,
             "a quota drops below the size of the database",
         );
     }
+}
+
+pub(super) fn announces_alarm(plan: &Document) -> bool {
+    let details = plan.findings.iter().filter(|it| it.code == "E0343").flat_map(|it| &it.details);
+    details.into_iter().any(|line| line.as_str().contains("NOSPACE"))
 }

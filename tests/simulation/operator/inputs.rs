@@ -1,8 +1,7 @@
 //! What a story's file and flags mean to the engine.
 
 use crate::story::{Driver, File, Flags, Policy, Site, Switch, release};
-use crate::world::QUOTA;
-use crate::world::{NETWORK, Power, World};
+use crate::world::{HEARTBEAT, NETWORK, Power, QUOTA, World};
 use etcdplan::amount::Size;
 use etcdplan::diff::Requests;
 use etcdplan::finding::Finding;
@@ -96,12 +95,14 @@ pub(super) fn load_over_ssh(file: &File, site: &Site) -> Topology {
 
 fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
     let backup = if site.policies.contains(&Policy::Backup) { ", backupDir: backups" } else { "" };
+    let env = [(QUOTA, file.quota_bytes()), (HEARTBEAT, file.heartbeat)].into_iter();
+    let env = env.filter_map(|(setting, value)| Some(format!("{setting}: \"{}\"", value?)));
     let text = format!(
         "apiVersion: etcdplan/v1\ncluster: {{ name: life, version: \"{}\" }}\ndriver: {driver}\n\
          host: {{ env: {{ {} }} }}\n\
          policy: {{ allowEvenVoters: true, stepTimeout: 12s, wipeRemoved: {}{backup} }}\n{}",
         release(file.minor),
-        file.quota_bytes().map(|bytes| format!("{QUOTA}: \"{bytes}\"")).unwrap_or_default(),
+        env.collect::<Vec<_>>().join(", "),
         site.policies.contains(&Policy::WipeRemoved),
         file.members_yaml(NETWORK),
     );

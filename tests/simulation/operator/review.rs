@@ -12,8 +12,7 @@ use crate::laws::Law;
 use crate::operator::{Life, Output};
 use crate::scene::Scene;
 use crate::story::{Accident, Blow, Command, Flags, Mishap};
-use crate::world::quota_in_effect;
-use crate::world::{QUOTA, World};
+use crate::world::{HEARTBEAT, QUOTA, World, in_effect};
 
 /// A change that was shown, and the world that it was shown for.
 pub(super) struct Review {
@@ -67,19 +66,23 @@ impl Life {
         let Some(id) = step.member_id.filter(|_| starts && self.site.syncs_settings()) else {
             return;
         };
-        let quota = |world: &World| {
-            Some(world.hosts[&world.host_with_data_of(id)?].process.as_ref()?.settings.quota)
-        };
-        let wanted = quota_in_effect(review.topology.host.env.get(QUOTA));
-        if quota(&review.world)
-            .zip(quota(&self.world))
-            .is_some_and(|(then, now)| now != then && now != wanted)
-        {
-            let is_recorded = [&review.world, &self.world]
-                .iter()
-                .any(|world| world.recorded_quotas().contains_key(&id));
-            let holds = self.judge.exempts(Exemption::OldValueIsUnrecorded, !is_recorded);
-            self.judge.require(holds, Law::CurrentPlan, "`--expect` accepts another old value");
+        for setting in [QUOTA, HEARTBEAT] {
+            let has = |world: &World| {
+                let process = world.hosts[&world.host_with_data_of(id)?].process.as_ref()?;
+                Some(process.settings.get(setting))
+            };
+            let given = review.topology.host.env.get(setting);
+            let wanted = in_effect(setting, given);
+            let Some((then, now)) = has(&review.world).zip(has(&self.world)) else { continue };
+            if now != then && now != wanted {
+                let is_recorded = [&review.world, &self.world]
+                    .iter()
+                    .any(|world| world.recorded(setting).contains_key(&id));
+                let is_cut = setting == QUOTA && given.is_some() && wanted < now;
+                let holds =
+                    self.judge.exempts(Exemption::OldValueIsUnrecorded, !is_recorded && !is_cut);
+                self.judge.require(holds, Law::CurrentPlan, "`--expect` accepts another old value");
+            }
         }
     }
 

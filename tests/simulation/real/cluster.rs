@@ -136,6 +136,7 @@ impl Cluster {
             FaultKind::Vanish => self.hosts.vanish(host),
             FaultKind::OddFlag => self.hosts.add_odd_flag(host),
             FaultKind::NoHash
+            | FaultKind::Grow
             | FaultKind::FullDisk
             | FaultKind::ReadOnly
             | FaultKind::Unmounted

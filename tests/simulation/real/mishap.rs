@@ -99,6 +99,7 @@ impl Ambush {
             }
             Blow::Accident(Accident::Fail) => return Some("fail"),
             Blow::Accident(Accident::Hang) => return None,
+            Blow::Accident(Accident::Suspend) => unreachable!("no life on real servers has it"),
             Blow::Accident(Accident::Slow) => {
                 fs::write(self.root.join("starts-slowly"), "").unwrap();
             }

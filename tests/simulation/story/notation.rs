@@ -60,6 +60,7 @@ impl FromStr for Story {
 impl Display for File {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} version=3.{}", joined(&self.members, " "), self.minor)?;
+        self.heartbeat.iter().try_for_each(|heartbeat| write!(f, " heartbeat={heartbeat}"))?;
         match self.quota {
             Some(1) => Ok(()),
             Some(units) => write!(f, " quota={units}"),
@@ -72,12 +73,13 @@ impl FromStr for File {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut file = Self { members: Vec::new(), minor: 5, quota: Some(1) };
+        let mut file = Self { members: Vec::new(), minor: 5, quota: Some(1), heartbeat: None };
         for word in text.split(' ') {
             match word.split_once('=') {
                 Some(("version", version)) => {
                     file.minor = parsed(version.trim_start_matches("3."))?;
                 }
+                Some(("heartbeat", heartbeat)) => file.heartbeat = Some(parsed(heartbeat)?),
                 Some(("quota", "none")) => file.quota = None,
                 Some(("quota", quota)) => file.quota = Some(parsed(quota)?),
                 _ => file.members.push(word.parse()?),

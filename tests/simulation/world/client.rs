@@ -13,7 +13,7 @@ use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
     Agreement, BrokenLink, Call, Certificates, Clock, Comparison, Database, Databases, Etcd,
-    Features, Keys, Lease, LockAttempt, Silence, V2KeysReport, Verification,
+    Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, Silence, V2KeysReport, Verification,
 };
 use etcdplan::member::{ClusterId, MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
@@ -97,6 +97,10 @@ impl Client {
             if value.is_some() && !state.world.has_room() {
                 return Err(NO_SPACE);
             }
+            if state.lease.is_some() && !state.has_lock() {
+                return Err(LOCK_IS_LOST);
+            }
+            state.judge.before_record();
             state.world.commit(|replica| match value {
                 Some(value) => Rc::make_mut(&mut replica.keys).insert(key.to_owned(), value.into()),
                 None => Rc::make_mut(&mut replica.keys).remove(key),
@@ -132,7 +136,7 @@ impl Etcd for Client {
         Ok(Self { known: None, ..self.clone() })
     }
 
-    async fn look(&self) -> Result<Observation, Vec<Finding>> {
+    async fn ask_members(&self) -> Result<Observation, Vec<Finding>> {
         self.scene.with(|state| {
             // A run that observes without a pause must not stop the clock.
             state.world.now += Duration::from_millis(10);
@@ -289,8 +293,9 @@ impl Etcd for Client {
         })
     }
 
-    /// The simulated members catch up without it.
-    async fn append_entry(&self) {}
+    async fn append_entry(&self) {
+        self.scene.with(|state| state.reaches_leader().then(|| state.world.commit(|_| ())));
+    }
 
     async fn wait_for_start(&self, _: &Urls) {
         self.sleep(SECOND / 2).await;

@@ -1,5 +1,6 @@
 //! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/machines/scripts`.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -22,10 +23,9 @@ use etcdplan::url::Urls;
 use crate::laws::{Effect, warns_of_lost_writes};
 use crate::scene::{Failed, Scene, State};
 use crate::story::{Driver, HookKind, release};
-use crate::world::QUOTA;
-use crate::world::quota_in_effect;
 use crate::world::{
-    Data, Host, NETWORK, Power, Replica, SECOND, Settings, Wal, World, host_number,
+    Data, HEARTBEAT, Host, NETWORK, Power, QUOTA, Replica, SECOND, Settings, Wal, World,
+    host_number, in_effect,
 };
 
 /// How long a driver waits for a program that hangs.
@@ -287,14 +287,16 @@ pub fn settings(job: &Job, host: &Host, driver: Driver) -> Settings {
     let urls = |name: &str| Urls::observed(&[&all[name]]);
     let is_new = all["ETCD_INITIAL_CLUSTER_STATE"] == "new";
     let listed = all["ETCD_INITIAL_CLUSTER"].split(',').filter_map(|member| member.split_once('='));
+    let number = |setting| match (all.get(setting), &host.stored) {
+        (None, Some(stored)) if driver == Driver::Exec && !job.is_new() => stored.get(setting),
+        (given, _) => in_effect(setting, given),
+    };
     Settings {
         name: all["ETCD_NAME"].as_str().into(),
         peer_urls: urls("ETCD_INITIAL_ADVERTISE_PEER_URLS"),
         client_urls: urls("ETCD_ADVERTISE_CLIENT_URLS"),
-        quota: match (all.get(QUOTA), &host.stored) {
-            (None, Some(stored)) if driver == Driver::Exec && !job.is_new() => stored.quota,
-            (given, _) => quota_in_effect(given),
-        },
+        quota: number(QUOTA),
+        heartbeat: number(HEARTBEAT),
         initial_cluster: listed.map(|(name, url)| (name.into(), Urls::observed(&[url]))).collect(),
         token: is_new.then(|| all.get("ETCD_INITIAL_CLUSTER_TOKEN").cloned().unwrap_or_default()),
         forces_new_cluster: host.stored.as_ref().is_some_and(|stored| stored.forces_new_cluster),
@@ -419,6 +421,10 @@ impl Hosts for Machines {
             }
         });
         permit(findings)
+    }
+
+    fn next_quotas(&self) -> BTreeMap<Name, Size> {
+        BTreeMap::new()
     }
 
     fn lacks_room_to_keep(&self, _: MemberId) -> bool {

@@ -202,6 +202,14 @@ impl World {
         self.write();
     }
 
+    pub(super) fn grow(&mut self) {
+        let quotas =
+            self.hosts.values().filter_map(|host| Some(host.process.as_ref()?.settings.quota));
+        if let Some(quota) = quotas.min().filter(|_| self.takes_writes()) {
+            self.commit(|replica| replica.history = replica.history.max(quota / 4 * 3));
+        }
+    }
+
     /// Every leader has its clients.
     fn write(&mut self) {
         if self.has_idle_clients {

@@ -92,6 +92,7 @@ impl World {
             peer_urls,
             client_urls,
             quota: model.quota,
+            heartbeat: model.heartbeat,
             token: None,
             forces_new_cluster: false,
         });

@@ -9,6 +9,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use crate::cluster::action::Action;
 use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::config::Key;
+use crate::evidence::databases::QUOTA;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::{Performer, Plan, Step};
 
@@ -110,8 +112,7 @@ fn may_be(started_at: Option<u64>, live: &LiveMember) -> bool {
 /// Name, client URLs and quota are the only settings that etcd shows.
 fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
     let Some(entry) = plan.topology.member(&step.action.member) else { return false };
-    let quota =
-        entry.host.env.get("ETCD_QUOTA_BACKEND_BYTES").and_then(|bytes| bytes.parse::<u64>().ok());
+    let quota = entry.host.env.get(QUOTA).and_then(|bytes| Key::number(bytes));
     live.name.as_ref() != Some(&entry.name)
         || live.client_urls != entry.client_urls
         || quota.zip(live.quota).is_some_and(|(wanted, has)| wanted != 0 && wanted != has.0)

@@ -1,8 +1,10 @@
 //! A plan is stale if a host's settings have changed: `apply` writes the approved settings, and no others.
 
 use crate::base::finding::{Finding, code};
+use crate::cluster::observation::Observation;
 use crate::config::Setting;
 use crate::evidence::hosts::{HostFacts, SettingChange};
+use crate::plan::document::Document;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 
@@ -49,4 +51,19 @@ pub(crate) fn still_to_write(
     let message =
         format!("the settings of {member} on `{host}` have changed since the plan was made");
     Err(Finding::refusal(code::STALE_PLAN, message).details(surprises).help("plan again"))
+}
+
+/// A quota that somebody has raised since the plan was made is not lowered without a word.
+pub(crate) fn check_quotas(plan: &Document, now: &Observation) -> Result<(), Finding> {
+    let raised = plan.steps.iter().find_map(|step| {
+        let id = step.member_id?;
+        let (then, has) = (plan.base.member(id)?.quota?, now.member(id)?.quota?);
+        (has > then && plan.changed_quota(step, now)?.is_cut()).then(|| {
+            format!("{} has {has}, and had {then} when the plan was made", step.action.member)
+        })
+    });
+    let message = "this plan would lower a quota that was raised since";
+    raised.map_or(Ok(()), |it| {
+        Err(Finding::refusal(code::STALE_PLAN, message).detail(it).help("plan again"))
+    })
 }

@@ -1,0 +1,100 @@
+//! Whether the database fits the quota that a start will run with. The first member that reaches its quota stops all
+//! writes, in the whole cluster.
+
+use crate::base::amount::Size;
+use crate::base::finding::{Finding, Severity, code};
+use crate::evidence::databases::{DEFAULT_QUOTA, QUOTA};
+use crate::safety::{Case, when};
+
+/// The quota of a member's next start, and what it is compared with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NextQuota {
+    pub quota: Size,
+    /// What the member has now, or else the least that any other has.
+    pub present: Option<Size>,
+    /// The database that the member opens or receives.
+    pub size: Option<Size>,
+    pub situation: Situation,
+}
+
+/// What is at stake if a start is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Situation {
+    /// The cluster serves, and the member keeps its host.
+    Restart,
+    /// The cluster serves, and the member is new on its host.
+    Join,
+    /// A cluster that serves is replaced by a backup.
+    RollBack,
+    /// The cluster is down, and comes back on its own data.
+    Outage,
+    /// The cluster is down, and comes back from a backup, whose size says nothing about the present quota.
+    Restore,
+    /// The cluster is down, and an alarm is active, or the operator has accepted one.
+    OutageWithAlarm,
+}
+
+/// Also judges the steps that lead to a start, so that no member goes down for a start that is then refused.
+pub(super) fn database_fits(case: &Case<'_>) -> Option<Finding> {
+    when(case.op.starts() || case.op.takes_down() || case.adds())?;
+    case.evidence.next_quotas.get(case.member)?.finding(case.member)
+}
+
+impl NextQuota {
+    pub(crate) fn finding(self, member: &str) -> Option<Finding> {
+        let Self { quota, present, size, situation } = self;
+        let severity = self.severity()?;
+        let of_backup = matches!(situation, Situation::RollBack | Situation::Restore);
+        let data = if of_backup { "backup" } else { "database" };
+        let evidence = match size {
+            Some(size) if size >= quota => {
+                format!("the {data} has {size}, so the NOSPACE alarm would block all writes")
+            }
+            Some(size) => {
+                format!("the {data} has {size}, and all members should have the same quota")
+            }
+            None => format!(
+                "the size of the {data} is not known; if it is larger, the NOSPACE alarm blocks all writes"
+            ),
+        };
+        let enough = present.filter(|present| Some(*present) > size);
+        let enough = enough.map(|it| it.0).or(size.map(|size| size.0.saturating_mul(4)));
+        let message = format!("{member} would have a quota of {quota} for its database");
+        let mut finding = Finding::refusal(code::QUOTA_TOO_SMALL, message)
+            .details((quota == DEFAULT_QUOTA).then_some("that is etcd's default"))
+            .detail(evidence);
+        if let Some(bytes) = enough {
+            finding = finding.help(format!("write `{QUOTA}: \"{bytes}\"` into `host.env`"));
+        }
+        if severity == Severity::Refusal
+            && matches!(situation, Situation::Restart | Situation::Join)
+        {
+            finding = finding
+                .help("to make the database smaller first: `etcdplan apply -f FILE --free-space`");
+        }
+        Some(Finding { severity, ..finding })
+    }
+
+    /// A full cluster can still restart, replace and recover its members with the quota that they have.
+    fn severity(self) -> Option<Severity> {
+        let is_lower = self.present.map(|present| self.quota < present);
+        let Some(size) = self.size else {
+            let may_be_lower = self.situation == Situation::Outage && self.quota != DEFAULT_QUOTA;
+            return is_lower.unwrap_or(may_be_lower).then_some(Severity::Warning);
+        };
+        if size < self.quota {
+            let is_odd = self.situation == Situation::Join && is_lower == Some(true);
+            return is_odd.then_some(Severity::Warning);
+        }
+        let is_refused = match self.situation {
+            // A database that has grown to this size has had a larger quota.
+            Situation::Restart | Situation::Join | Situation::Outage => {
+                is_lower.unwrap_or(size > self.quota)
+            }
+            Situation::Restore => is_lower == Some(true),
+            Situation::RollBack => true,
+            Situation::OutageWithAlarm => false,
+        };
+        Some(if is_refused { Severity::Refusal } else { Severity::Warning })
+    }
+}
