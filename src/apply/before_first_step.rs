@@ -39,6 +39,15 @@ pub enum PlanAge {
     Saved,
 }
 
+/// What the hosts have shown just before a recovery.
+#[derive(Clone, Debug, Default)]
+pub struct DisksAtStart {
+    /// These members are not serving, so the run expects no answer from them.
+    pub down: BTreeSet<Name>,
+    /// The end of the longest log. A record with a higher index was written after the outage.
+    pub last_index: Option<u64>,
+}
+
 /// The client for a plan's run. The survivors of a lost or destroyed cluster may be unable to list its members, so that
 /// client gets them from the plan. It also asks the members that the file omits: they may have come back.
 pub fn client_for<E: Etcd>(plan: &Document, cluster: E) -> Result<E, Finding> {
@@ -81,25 +90,25 @@ pub async fn check_before_first_step(
 }
 
 /// For a recovery that is confirmed: checks the disks once more, and uploads what the restore needs. That time counts
-/// towards the timeout in `options`. Returns the members that are down.
+/// towards the timeout in `options`.
 pub async fn prepare_recovery(
     plan: &Document,
     options: &mut RunOptions,
     cluster: &impl Etcd,
     hosts: &impl Hosts,
     notices: &mut impl Notices,
-) -> Result<BTreeSet<Name>, Vec<Finding>> {
+) -> Result<DisksAtStart, Vec<Finding>> {
     if !plan.is_recovery() {
-        return Ok(BTreeSet::new());
+        return Ok(DisksAtStart::default());
     }
     let deadline = Deadline::after(options.timeout, cluster);
-    let down = tokio::select! {
+    let disks = tokio::select! {
         biased;
-        down = check_disks_and_upload(plan, cluster, hosts, notices) => down?,
+        disks = check_disks_and_upload(plan, cluster, hosts, notices) => disks?,
         () = deadline.passed(cluster) => return Err(out_of_time().into()),
     };
     options.timeout = deadline.time_left(cluster);
-    Ok(down)
+    Ok(disks)
 }
 
 async fn check_disks_and_upload(
@@ -107,13 +116,14 @@ async fn check_disks_and_upload(
     cluster: &impl Etcd,
     hosts: &impl Hosts,
     notices: &mut impl Notices,
-) -> Result<BTreeSet<Name>, Vec<Finding>> {
+) -> Result<DisksAtStart, Vec<Finding>> {
     let remains = hosts.inspect_disks(&plan.topology).await;
     hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
     let what = "whether the data has changed since this plan was made";
     notices.warn(remains.unchecked(&plan.topology, what).as_slice());
     check_disks(plan, remains.disks())?;
-    let down = remains.down().collect();
+    let last_index = remains.inspections.values().flatten().map(|it| it.disk.log.last).max();
+    let disks = DisksAtStart { down: remains.down().collect(), last_index };
     let mut seen = Recording::from(plan.base.clone());
     add_disks(&mut seen.evidence.remains, remains);
     seen.evidence.quotas_on_hosts = hosts.next_quotas();
@@ -124,7 +134,7 @@ async fn check_disks_and_upload(
     {
         return Err(lacking.into());
     }
-    Ok(down)
+    Ok(disks)
 }
 
 /// Checks the hosts of the steps that are left. `Ok` has warnings for the operator to read before confirming.

@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::apply::before_first_step::DisksAtStart;
 use crate::apply::operator::Operator;
 use crate::apply::run::Observed;
 use crate::apply::run_loop::{Environment, Readiness, run_plan};
@@ -53,8 +54,8 @@ use when_to_lock::RunLock;
 pub struct SessionFlags {
     /// How long to wait for another apply that has the lock. `None`: `--lock none`.
     pub lock_timeout: Option<Duration>,
-    /// The hosts have shown that these members are not serving, so the run expects no answer from them.
-    pub down: BTreeSet<Name>,
+    /// What the hosts have shown just before a recovery.
+    pub disks: DisksAtStart,
     /// `--no-verify`.
     pub skips_hashes: bool,
     /// `--replace`.
@@ -83,7 +84,7 @@ pub async fn run_session<B: Backend>(
     operator: &mut (impl Operator + Send),
 ) -> RunEnd {
     let etcd = Arc::clone(backend.etcd());
-    let seen = assumed_health::before_first_answer(plan, &flags.down);
+    let seen = assumed_health::before_first_answer(plan, &flags.disks.down);
     let finished_at = backend.finished_at().map(str::to_owned);
     let mut session = Session {
         plan,
@@ -183,7 +184,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.chores.evidence.forget_start();
         self.stop_watching_start();
-        self.begin_start(action);
+        self.begin_start(action)?;
         self.record_intent().await?;
         Box::pin(self.confirm_lock()).await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
@@ -389,7 +390,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return if self.can_lock() { Err(no_lock.into()) } else { cluster };
         }
         let look = self.etcd.look().await;
-        if let (Ok(seen), Record::Unread) = (&look, &self.record.status) {
+        if let Ok(seen) = &look
+            && self.record.must_be_read(seen)
+        {
             self.read_intent(seen).await?;
         }
         if let Ok(seen) = &look {

@@ -167,10 +167,10 @@ async fn perform(
     args: &Apply,
     mut console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let down = prepare_recovery(plan, &mut options, &*cluster, &machines, &mut console).await?;
+    let disks = prepare_recovery(plan, &mut options, &*cluster, &machines, &mut console).await?;
     let lock = (args.lock == Lock::Etcd).then_some(args.lock_timeout.0);
     let replace = args.requests.replace.iter().map(|name| name.as_str().into()).collect();
-    let flags = SessionFlags { lock_timeout: lock, down, skips_hashes: args.no_verify, replace };
+    let flags = SessionFlags { lock_timeout: lock, disks, skips_hashes: args.no_verify, replace };
     // Until now, Ctrl-C ended the program at once.
     let interrupts = count_interrupts(console)?;
     let mut progress = ProgressView::new(plan, interrupts.clone(), console);

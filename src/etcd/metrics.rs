@@ -176,6 +176,10 @@ impl Metrics {
         self.number("etcd_server_quota_backend_bytes").map(Size)
     }
 
+    pub(super) fn has_no_quota(&self) -> bool {
+        self.0.get("etcd_server_quota_backend_bytes").is_some_and(|bytes| *bytes < 0.0)
+    }
+
     /// The revision of the last compaction; 0 before the first.
     pub(super) fn compacted(&self) -> Option<u64> {
         let revision = *self.0.get("etcd_debugging_mvcc_compact_revision")?;

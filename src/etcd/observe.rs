@@ -383,6 +383,7 @@ fn databases(answers: &Answers, seen: &Observation) -> Databases {
             in_use: Size(status.db_size_in_use.cast_unsigned()),
             transfers_snapshot: page.is_some_and(Metrics::transfers_snapshot),
             streams_backup: page.is_some_and(Metrics::streams_backup),
+            has_no_quota: page.is_some_and(Metrics::has_no_quota),
         };
         Some((member.id, database))
     };

@@ -49,6 +49,9 @@ pub struct Database {
     /// Whether a client is reading a backup from the member.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub streams_backup: bool,
+    /// Whether the member runs with a negative quota, which turns the limit off.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub has_no_quota: bool,
 }
 
 /// How much of a database must be free for a defragmentation to be worth its pause.

@@ -6,7 +6,7 @@ mod downgrade;
 use std::collections::BTreeSet;
 use std::mem;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
@@ -49,7 +49,7 @@ pub(super) fn propose(
     }
     let mut steps = steps
         .map_err(|refusals| downgrade::members_first(draft, refusals))
-        .map_err(|refusals| without_future_election(draft, refusals))?;
+        .map_err(|refusals| without_future_outage(draft, refusals))?;
     if let Some(first) = first {
         downgrade::check_moves(draft, first, restarts.untried)?;
         downgrade::insert(&mut steps, draft, first, restarts.untried);
@@ -111,11 +111,14 @@ fn steps_of_members(
     Ok(steps)
 }
 
-/// An election that only a step of this plan would begin does not end by waiting. What the plan lacks is the quorum.
-fn without_future_election(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Finding> {
+/// An election that only a step of this plan would begin does not end by waiting. What the plan lacks is the quorum. And
+/// a cluster that has its quorum is not said to lack it, only because another refusal leaves no safe order.
+fn without_future_outage(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Finding> {
     if let Some(lost) = draft.base_model().lost_quorum() {
         let election = Disturbance::Election.finding().code;
         refusals.iter_mut().filter(|it| it.code == election).for_each(|it| *it = lost.clone());
+    } else if refusals.iter().any(|it| !code::NO_QUORUM.contains(&&*it.code)) {
+        refusals.retain(|it| !code::NO_QUORUM.contains(&&*it.code));
     }
     refusals
 }

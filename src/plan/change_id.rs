@@ -45,7 +45,9 @@ impl Document {
         let mut scope = self.scope_by_record();
         for step in &self.steps {
             let cut = self.changed_quota(step, &self.base).filter(|quota| quota.is_cut());
-            if let Some((id, cut)) = step.member_id.zip(cut) {
+            if cut.is_some() && self.takes_quota_of_peers(step) {
+                scope.effects.insert(format!("lower the quota with {}", step.action.member));
+            } else if let Some((id, cut)) = step.member_id.zip(cut) {
                 let old = scope.old_values.0.entry(id).or_default();
                 old.insert(Key::named(QUOTA), Some(cut.from.0.to_string()));
             }

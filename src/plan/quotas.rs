@@ -59,11 +59,25 @@ impl Document {
         self.steps.iter().filter(|step| step.op().starts()).filter_map(next).collect()
     }
 
-    /// What a step does to the quota that its member reports in an observation.
+    /// What a step does to the quota that an observation reports for its member.
     pub(crate) fn changed_quota(&self, step: &Step, live: &Observation) -> Option<ChangedQuota> {
-        let from = live.member(step.member_id?)?.quota?;
-        let to = quota_setting(Some(&self.given_quota(step)?));
-        (to != Some(from)).then_some(ChangedQuota { from, to })
+        let (from, given) = (self.reported_quota(step, live)?, self.given_quota(step)?);
+        let change = ChangedQuota { from, to: quota_setting(Some(&given)) };
+        let counts = !self.takes_quota_of_peers(step) || (change.is_cut() && !given.is_empty());
+        (counts && change.to != Some(from)).then_some(change)
+    }
+
+    pub(super) fn reported_quota(&self, step: &Step, live: &Observation) -> Option<Size> {
+        if self.takes_quota_of_peers(step) {
+            return live.members.iter().filter_map(|member| member.quota).max();
+        }
+        live.member(step.member_id?)?.quota
+    }
+
+    /// A member that is new or recovered reports no quota of its own. It lowers the cluster's if it gets less than a peer has.
+    pub(super) fn takes_quota_of_peers(&self, step: &Step) -> bool {
+        let member = step.member_id.and_then(|id| self.base.member(id));
+        self.is_recovery() || member.is_none_or(|member| member.name.is_none())
     }
 
     /// The value that a step gives the setting. An empty one removes it. `None`: the host's own setting counts.
@@ -76,7 +90,7 @@ impl Document {
     }
 
     /// Whether the member of a start has never run on that host.
-    fn arrives(&self, start: &Step) -> bool {
+    pub(super) fn arrives(&self, start: &Step) -> bool {
         let change =
             self.changes.iter().find(|change| change.entry.as_ref() == Some(&start.action.member));
         change.is_some_and(|change| match change.kind {

@@ -27,7 +27,7 @@ pub(super) fn rows(plan: &Document) -> Vec<Row> {
         let members: Vec<_> = steps.iter().map(|step| code(&step.action.member)).collect();
         let is_unrecorded = steps.iter().any(|step| lacks_record(plan, step));
         let why = match is_unrecorded {
-            true if plan.is_recovery() => " (the old values are not known during an outage)",
+            true if plan.is_recovery() => " (the record of the old values was not read)",
             true => " (without a record, every setting counts as new)",
             false => "",
         };

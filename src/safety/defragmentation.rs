@@ -84,6 +84,7 @@ mod tests {
                 in_use: Size(0),
                 transfers_snapshot,
                 streams_backup: false,
+                has_no_quota: false,
             };
             let databases =
                 Databases(live.leader.map(|leader| (leader, database)).into_iter().collect());

@@ -6,6 +6,9 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::evidence::databases::{DEFAULT_QUOTA, QUOTA};
 use crate::safety::{Case, when};
 
+/// etcd measures its file only at a commit, so the writes of one batch can take a database this far beyond its quota.
+const OVERSHOOT: Size = Size(64 << 20);
+
 /// The quota of a member's next start, and what it is compared with.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NextQuota {
@@ -87,9 +90,10 @@ impl NextQuota {
             return is_odd.then_some(Severity::Warning);
         }
         let is_refused = match self.situation {
-            // A database that has grown to this size has had a larger quota.
-            Situation::Restart | Situation::Join | Situation::Outage => {
-                is_lower.unwrap_or(size > self.quota)
+            Situation::Restart | Situation::Join => is_lower.unwrap_or(size > self.quota),
+            // A database that is much larger than this quota has had another one.
+            Situation::Outage => {
+                is_lower.unwrap_or(size.0 - self.quota.0 > self.quota.min(OVERSHOOT).0)
             }
             Situation::Restore => is_lower == Some(true),
             Situation::RollBack => true,

@@ -126,6 +126,17 @@ fn an_unrecorded_quota_is_shown_and_enters_the_id_only_if_it_is_cut() {
 }
 
 #[test]
+fn no_limit_is_an_old_value_too() {
+    let mut inputs =
+        synced(THREE, &json!(null), &json!({ "ETCD_QUOTA_BACKEND_BYTES": "4294967296" }));
+    let reviewed = inputs.document();
+    let databases = json!({ "2": { "revision": 1, "inUse": "1MiB", "hasNoQuota": true } });
+    inputs.recording.evidence.databases = serde_json::from_value(databases).unwrap();
+    assert!(says(&shown(&inputs)[0], "- ETCD_QUOTA_BACKEND_BYTES=-1"));
+    assert_ne!(inputs.document().change_id(), reviewed.change_id());
+}
+
+#[test]
 fn a_member_that_is_down_is_named_and_left_alone() {
     let mut inputs = synced("voters=(m1* m2 m3!)", &json!({}), &json!({}));
     inputs.topology.members[2].host.env.insert("GOGC".into(), "80".into());

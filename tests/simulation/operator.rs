@@ -374,9 +374,9 @@ impl Life {
         let (age, mut hosts) =
             (if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved }, Machines(scene.clone()));
         check_before_first_step(&plan, age, &*cluster, &mut hosts, output).await?;
-        let down = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;
+        let disks = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;
         let mut flags =
-            SessionFlags { lock_timeout: Some(30 * SECOND), down, ..SessionFlags::default() };
+            SessionFlags { lock_timeout: Some(30 * SECOND), disks, ..SessionFlags::default() };
         if let Some(Task::Change(change)) = task {
             flags.replace.clone_from(&change.members.replace);
         }

@@ -107,7 +107,7 @@ fn a_start_without_a_quorum_is_judged_by_the_disks() {
     let down = "crash 1\ncrash 2\ncrash 3";
     ends(
         &format!(
-            "cluster m1 m2 m3 quota=256\n{down}\nfile m1 m2 m3 quota=none\napply --restart all"
+            "cluster m1 m2 m3 quota=256\ngrow 1\n{down}\nfile m1 m2 m3 quota=none\napply --restart all"
         ),
         Exit::Refused,
         "E0343",
@@ -188,14 +188,22 @@ fn no_kind_of_plan_lowers_the_quota_below_the_database() {
 
 #[test]
 fn a_saved_raise_does_not_become_a_cut() {
-    let mut life =
-        ends("cluster m1\nfile m1 quota=2\nplan --restart all --allow-outage", Exit::Done, "plan");
-    life.world.host(1).stored.as_mut().unwrap().quota = 3 << 24;
-    for line in ["reboot 1", "apply-saved 0"] {
-        life.live(&line.parse().unwrap());
+    for plan in [
+        "file m1 quota=2\nplan --restart all --allow-outage",
+        "file m2 quota=2\nplan",
+        "file m1 quota=2\nbackup\nrecover --backup --allow-outage ! kill before job 1\nstatus",
+    ] {
+        let mut life = ends(&format!("cluster m1\n{plan}"), Exit::Done, "quota=2");
+        life.world.host(1).stored.as_mut().unwrap().quota = 3 << 24;
+        for line in ["reboot 1", "apply-saved 0"] {
+            life.live(&line.parse().unwrap());
+        }
+        let (_, output) = life.last.unwrap();
+        assert!(
+            output.exit == Some(Exit::Stale) && output.mentions("was raised since"),
+            "{output:?}"
+        );
     }
-    let (_, output) = life.last.unwrap();
-    assert!(output.exit == Some(Exit::Stale) && output.mentions("was raised since"), "{output:?}");
 }
 
 #[test]
@@ -216,6 +224,31 @@ fn a_recovery_records_the_settings() {
 }
 
 #[test]
+fn a_recovery_leaves_no_false_record() {
+    let down = "cluster m1 m2 heartbeat=150 policy=syncSettings\napply --allow-outage\ncrash 1\ncrash 2\nfile m1 m2 heartbeat=200";
+    for (mishap, heartbeat) in [
+        ("kill after job 2", 150),
+        ("kill after job 2\napply-saved 0", 150),
+        ("kill before job 1\nreboot 1\napply-saved 0", 200),
+        ("suspend after job 2", 200),
+    ] {
+        let story = format!(
+            "{down}\nrecover ! {mishap}\nfile m1 m2 heartbeat={heartbeat}\napply --allow-outage"
+        );
+        let life = ends(&story, Exit::Done, "restart m1");
+        let processes = life.world.hosts.values().filter_map(|host| host.process.as_ref());
+        let heartbeats: Vec<_> = processes.map(|it| it.settings.heartbeat).collect();
+        assert_eq!(heartbeats, [heartbeat; 2], "{mishap}");
+    }
+}
+
+#[test]
+fn a_database_just_above_the_quota_proves_no_cut() {
+    let story = "cluster m1 quota=2\ngrow 1\ncrash 1\nfile m1\nplan --restart all";
+    ends(story, Exit::Done, "the NOSPACE alarm would block all writes");
+}
+
+#[test]
 fn a_run_that_has_lost_its_lock_records_nothing() {
     let story = "cluster m1 hooks=drain policy=syncSettings\nfile m1 heartbeat=150\n\
         apply --allow-outage ! suspend after afterStart 1";
@@ -228,4 +261,10 @@ fn a_run_that_has_lost_its_lock_records_nothing() {
 fn an_apply_during_an_alarm_makes_older_plans_stale() {
     let story = "cluster m1 m2 m3\nfill 1\nplan --restart m2\napply --restart m3\napply-saved 0";
     ends(story, Exit::Stale, "has been changed since this plan was made");
+}
+
+#[test]
+fn a_refusal_does_not_blame_the_outage_that_its_own_plan_would_cause() {
+    let story = "cluster m1 m2/learner m3\nfile m1 m2/learner m3@13/copy m6\napply --allow-outage --restart all";
+    assert!(!ends(story, Exit::Refused, "E0316").last.unwrap().1.mentions("has no quorum"));
 }

@@ -64,7 +64,9 @@ fn each_host_boots_once_wherever_the_run_is_killed() {
 #[ignore = "many: it needs a release build"]
 fn each_host_boots_once_in_many_accidents() {
     for moment in moments("before").chain(moments("after")) {
-        for mishap in Accident::iter().map(|accident| format!("{accident} {moment}")) {
+        // The change of a second operator takes the place of the reboots.
+        let accidents = Accident::iter().filter(|accident| *accident != Accident::Suspend);
+        for mishap in accidents.map(|accident| format!("{accident} {moment}")) {
             survives(ALL, &mishap, Duration::ZERO);
             survives(ALL, &mishap, 25 * SECOND);
             survives("apply-saved 0", &mishap, Duration::ZERO);

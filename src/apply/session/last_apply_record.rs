@@ -10,7 +10,7 @@ use crate::backend::keys::last_apply::{self, ApplyState, Written};
 use crate::backend::keys::{installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Finding, code};
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
 use crate::etcd::lock::key_unavailable;
 use crate::evidence::intent::{Intent, Restarted};
@@ -23,6 +23,8 @@ use crate::topology::Hook;
 #[derive(Default)]
 pub(super) struct RecordState {
     pub status: Record,
+    /// What the observation had of the record when this run last read it.
+    read: Option<LastApply>,
     /// The interrupted changes of which this plan is the rest.
     continued: Vec<Scope>,
     pub settings: SettingsState,
@@ -50,6 +52,14 @@ pub(super) enum Record {
     Unwritable,
 }
 
+impl RecordState {
+    /// Without a quorum, the run may have read an outdated record, and has had no lock to keep it so.
+    pub(super) fn must_be_read(&self, seen: &Observation) -> bool {
+        let is_newer = seen.last_apply.is_some() && seen.last_apply != self.read;
+        self.status == Record::Unread || (self.status == Record::Other && is_newer)
+    }
+}
+
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Takes over what an earlier run of the same change has recorded.
     pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
@@ -74,6 +84,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
         self.read_settings(seen).await;
+        self.record.read.clone_from(&seen.last_apply);
         self.record.earlier_change =
             last_apply::change(&*self.etcd, seen).await.unwrap_or_default();
         if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
@@ -150,12 +161,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             return Err(overtaken);
         }
-        let has_lock = !self.lock.may_be_lost();
+        let has_lock = self.lock.lets_write();
         self.confirm_starts();
         // The run has acted only while there was no leader, so it has recorded nothing yet.
-        let is_overdue = self.history.has_acted
-            && self.progress.seen.leader.is_some()
-            && (self.plan.purpose() == Purpose::Bootstrap || !self.record.settings.is_stored());
+        let has_news =
+            self.plan.purpose() == Purpose::Bootstrap || !self.record.settings.is_stored();
+        let has_started = self.plan.is_recovery()
+            && last_apply::has_noted_starts(&*self.etcd, &self.progress.seen);
+        let is_overdue = self.progress.seen.leader.is_some()
+            && ((self.history.has_acted && has_news) || has_started);
         let written = match self.record.status {
             Record::Other if is_overdue && is_finished => {
                 self.write_record(ApplyState::Finished).await

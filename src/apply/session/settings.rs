@@ -1,14 +1,14 @@
 //! How a run keeps the record of the members' settings true. `last_apply_record.rs` writes it.
 
-use std::mem;
-
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::backend::Backend;
 use crate::backend::keys::last_apply;
+use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
 
 /// The record, as the cluster has it and as it should be.
@@ -16,8 +16,8 @@ use crate::evidence::given_settings::GivenSettings;
 pub(super) struct SettingsState {
     pub stored: GivenSettings,
     pub current: GivenSettings,
-    /// The actions after which another apply may have worked, because this run had no lock yet.
-    pub unwatched: Vec<Action>,
+    /// The actions that another apply has followed, while this run had no lock yet.
+    overtaken: Vec<Action>,
 }
 
 impl SettingsState {
@@ -38,19 +38,28 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             current.forget_values();
         }
         self.plan.add_found_settings(&mut current);
-        let mut unwatched = mem::take(&mut self.record.settings.unwatched);
-        // Another apply would have left a record.
-        unwatched.retain(|_| !stored.0.is_empty());
-        self.record.settings = SettingsState { stored, current, unwatched };
+        let is_overtaken = seen.last_apply.as_ref().is_some_and(|last| {
+            let is_later = match self.plan.new_cluster() {
+                Some(new) => new == seen.cluster_id && !stored.0.is_empty(),
+                None => Some(last.raft_index) > self.flags.disks.last_index,
+            };
+            is_later && last.plan_id.as_str() != self.plan.plan_id
+        });
+        let overtaken = if is_overtaken { self.progress.done.clone() } else { Vec::new() };
+        self.record.settings = SettingsState { stored, current, overtaken };
     }
 
-    /// Marks the settings that an action is about to change as unknown.
-    pub(super) fn begin_start(&mut self, action: &Action) {
-        if let Some(id) = self.recorded_member_started_by(action)
-            && let Some(entry) = self.plan.topology.member(&action.member)
-        {
-            self.record.settings.current.begin_start(id, entry);
+    /// Marks the settings that an action is about to change as unknown. Without a leader, only this machine can note that.
+    pub(super) fn begin_start(&mut self, action: &Action) -> Result<(), Finding> {
+        let entry = self.plan.topology.member(&action.member);
+        let Some((id, entry)) = self.recorded_member_started_by(action).zip(entry) else {
+            return Ok(());
+        };
+        self.record.settings.current.begin_start(id, entry);
+        if self.progress.seen.leader.is_none() && self.plan.new_cluster().is_none() {
+            last_apply::note_start(&*self.etcd, &self.progress.seen, id, entry)?;
         }
+        Ok(())
     }
 
     /// Takes in the settings of each start that was performed, and then seen.
@@ -62,13 +71,20 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             {
                 // In an outage, the start may have come before the record could be read.
                 self.record.settings.current.begin_start(id, &entry);
-                if step.id <= self.history.steps_done
-                    && !self.record.settings.unwatched.contains(&step.action)
-                {
+                if step.id <= self.history.steps_done && self.has_made_the_process(&step.action) {
                     self.record.settings.current.confirm(id, &entry);
                 }
             }
         }
+    }
+
+    /// A `start` leaves a process as it is. In an outage no member answers, so only its host can show that there was none.
+    fn has_made_the_process(&self, start: &Action) -> bool {
+        let may_have_run = self.plan.is_recovery()
+            && !start.op().restarts()
+            && !self.plan.has_step(Op::replaces_cluster)
+            && !self.flags.disks.down.contains(&start.member);
+        !may_have_run && !self.record.settings.overtaken.contains(start)
     }
 
     /// A file without the policy begins no record, but its starts must not leave a wrong one.

@@ -111,11 +111,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.
     pub(super) async fn hold_lock(&mut self) -> Result<(), Finding> {
         let (now, can_lock) = (self.etcd.now(), self.can_lock());
-        if let RunLock::Wanted { since } = self.lock
-            && now.saturating_sub(since) > LONG_ABSENCE
-        {
-            self.record.settings.unwatched.clone_from(&self.progress.done);
-        }
         match &mut self.lock {
             RunLock::Held(lease) if can_lock => check_lock_age(lease.age(), MAX_AGE),
             RunLock::Wanted { since } if can_lock => {
@@ -176,10 +171,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 RunLock::Local { _until_dropped: local }
             }
         };
-        // What was read without a quorum may be outdated.
-        if self.record.status == Record::Other {
-            self.record.status = Record::Unread;
-        }
         Ok(())
     }
 }

@@ -12,6 +12,9 @@ use crate::base::text::sha256;
 use crate::cluster::observation::Observation;
 use crate::evidence::intent::LAST_APPLY_KEY;
 
+/// The settings of the starts that had no leader. They stay on this machine, and its next record takes them in.
+pub(super) const STARTS: &str = "etcdplan/starts";
+
 /// The waiting writes of one cluster, by key.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Deferred(BTreeMap<String, Write>);
@@ -35,7 +38,7 @@ impl Deferred {
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str)
+        self.0.keys().map(String::as_str).filter(|key| *key != STARTS)
     }
 
     /// The value that waits for a key, unless the key's `present` value is newer.

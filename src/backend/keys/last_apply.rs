@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::backend::keys::deferred::{self, Deferred};
+use crate::backend::keys::deferred::{self, Deferred, STARTS};
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::{Finding, code};
 use crate::base::json;
-use crate::cluster::member::ClusterId;
+use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::{LastApply, Observation};
 use crate::etcd::{is_auth_error, key_unavailable};
 use crate::evidence::given_settings::GivenSettings;
@@ -15,6 +15,7 @@ use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reboots::Reboots;
 use crate::evidence::unread_keys::UnreadKeys;
+use crate::topology::MemberSpec;
 
 /// All parts share one value. An earlier release therefore drops those that it does not know with its first write, and
 /// never leaves a stale one.
@@ -94,6 +95,7 @@ pub(crate) async fn write(
     let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
     else {
         deferred::remove(etcd, seen, LAST_APPLY_KEY);
+        deferred::remove(etcd, seen, STARTS);
         return Ok(Written::InCluster);
     };
     // A reboot must not be repeated from any machine, so only the cluster's own record will do.
@@ -103,6 +105,7 @@ pub(crate) async fn write(
         && let Ok(present) = in_cluster(etcd, seen).await
     {
         deferred::add(etcd, seen, LAST_APPLY_KEY, record, present.as_deref())?;
+        deferred::remove(etcd, seen, STARTS);
         return Ok(Written::Deferred);
     }
     Err(failure)
@@ -224,7 +227,31 @@ pub(crate) async fn settings(
     {
         members.forget_what_differs(&waiting.members);
     }
+    members.forget_what_differs(&noted_starts(etcd, seen));
     Ok(members)
+}
+
+/// Notes on this machine that a member may get the settings of its entry, although no record can be written.
+pub(crate) fn note_start(
+    etcd: &impl Etcd,
+    seen: &Observation,
+    id: MemberId,
+    entry: &MemberSpec,
+) -> Result<(), Finding> {
+    let earlier = noted_starts(etcd, seen);
+    let mut starts = earlier.clone();
+    starts.confirm(id, entry);
+    starts.forget_what_differs(&earlier);
+    deferred::add(etcd, seen, STARTS, json::write(&starts), None)
+}
+
+pub(crate) fn has_noted_starts(etcd: &impl Etcd, seen: &Observation) -> bool {
+    noted_starts(etcd, seen).0.values().any(|settings| !settings.is_empty())
+}
+
+fn noted_starts(etcd: &impl Etcd, seen: &Observation) -> GivenSettings {
+    let deferred = Deferred::load(etcd, seen);
+    deferred.last_value(STARTS).and_then(|text| json::read(text).ok()).unwrap_or_default()
 }
 
 /// A restore by hand can bring back the old ids, but its raft log begins anew.

@@ -6,7 +6,7 @@ use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::config::Key;
-use crate::evidence::databases::QUOTA;
+use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, SettingsBase};
 use crate::evidence::recording::Recording;
 use crate::plan::Step;
@@ -53,6 +53,11 @@ pub(crate) fn compare(
     for (entry, live) in pair(&draft.topology, &seen.live)?.kept {
         let differs = |given: &GivenSettings| !given.changes(Some(live.id), entry).is_empty();
         correct_quota(&mut base.given, live);
+        if seen.evidence.databases.get(live).is_some_and(|database| database.has_no_quota)
+            && entry.host.env.get(QUOTA).is_some_and(|it| quota_setting(Some(it)).is_some())
+        {
+            base.given.0.entry(live.id).or_default().insert(Key::named(QUOTA), Some("-1".into()));
+        }
         if on_hosts.matching.contains(&live.id) && differs(&base.given) {
             base.given.confirm(live.id, entry);
             base.found.insert(live.id);
@@ -149,7 +154,12 @@ impl Document {
         if let (Some(base), Some(id)) = (self.settings_base(), step.member_id)
             && step.op().starts()
         {
-            base.given.add_removals(id, &mut entry);
+            let mut given = base.given.clone();
+            // Another host may still have a setting that was removed from this one.
+            if self.arrives(step) {
+                given.forget_values();
+            }
+            given.add_removals(id, &mut entry);
         }
         Some(entry)
     }

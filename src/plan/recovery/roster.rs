@@ -249,7 +249,8 @@ impl<'a> RosterEntry<'a> {
         };
         let member = self.listed.clone().or_else(former)?;
         let connected = member.connected || self.live.is_some_and(LiveMember::is_silent);
-        Some(LiveMember { health: self.health(), connected, ..member })
+        let quota = self.live.and_then(|live| live.quota);
+        Some(LiveMember { health: self.health(), connected, quota, ..member })
     }
 
     pub(super) fn health(&self) -> Health {

@@ -97,7 +97,12 @@ impl Judge {
         site: &Site,
     ) {
         let leader = world.leader().map(|number| &world.hosts[&number]);
-        let source = if host.data.is_some() { Some(host) } else { leader };
+        let is_own = host
+            .data
+            .as_ref()
+            .zip(job.live.as_ref())
+            .is_some_and(|(data, live)| data.member == live.id);
+        let source = if is_own { Some(host) } else { leader };
         let Some(size) = source.and_then(|it| Some(it.data.as_ref()?.file_size)) else { return };
         let quotas = members(world).filter_map(|(_, it)| Some(it.stored.as_ref()?.quota));
         let next = settings(job, host, site.driver).quota;

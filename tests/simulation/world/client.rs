@@ -175,6 +175,7 @@ impl Etcd for Client {
                     in_use,
                     transfers_snapshot: false,
                     streams_backup: false,
+                    has_no_quota: false,
                 },
             )
         };

@@ -3,10 +3,12 @@
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
 use crate::config::Setting;
+use crate::evidence::databases::quota_setting;
 use crate::evidence::hosts::{HostFacts, SettingChange};
 use crate::plan::document::Document;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
+use crate::plan::purpose::Purpose;
 
 /// The approved changes that the host does not have yet. `Err`: the host has changed since they were approved.
 pub(crate) fn still_to_write(
@@ -53,14 +55,20 @@ pub(crate) fn still_to_write(
     Err(Finding::refusal(code::STALE_PLAN, message).details(surprises).help("plan again"))
 }
 
-/// A quota that somebody has raised since the plan was made is not lowered without a word.
+/// A quota that somebody else has raised since the plan was made is not lowered without a word. In an outage, a larger one
+/// may only have come back with its member.
 pub(crate) fn check_quotas(plan: &Document, now: &Observation) -> Result<(), Finding> {
+    if plan.purpose() == Purpose::Recovery {
+        return Ok(());
+    }
+    let is_given = |quota| {
+        let mut given = plan.steps.iter().filter_map(|step| plan.given_quota(step));
+        given.any(|value| quota_setting(Some(&value)) == Some(quota))
+    };
     let raised = plan.steps.iter().find_map(|step| {
-        let id = step.member_id?;
-        let (then, has) = (plan.base.member(id)?.quota?, now.member(id)?.quota?);
-        (has > then && plan.changed_quota(step, now)?.is_cut()).then(|| {
-            format!("{} has {has}, and had {then} when the plan was made", step.action.member)
-        })
+        let (then, has) = (plan.reported_quota(step, &plan.base)?, plan.reported_quota(step, now)?);
+        (has > then && plan.changed_quota(step, now)?.is_cut() && !is_given(has))
+            .then(|| format!("it is {has}, and was {then} when the plan was made"))
     });
     let message = "this plan would lower a quota that was raised since";
     raised.map_or(Ok(()), |it| {
