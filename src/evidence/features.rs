@@ -8,7 +8,7 @@ use crate::base::version::Version;
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 
 /// The first version that panics on a v2 request in its log. 3.5 writes one at each start.
-pub(crate) const WITHOUT_V2_REQUESTS: Version = Version::new(3, 7, 0);
+const WITHOUT_V2_REQUESTS: Version = Version::new(3, 7, 0);
 
 /// The first version with the call `AuthStatus`, and with hashed passwords in its log.
 pub(crate) const NEW_AUTHENTICATION: Version = Version::new(3, 5, 0);
@@ -29,13 +29,11 @@ pub struct Features {
     pub v2_keys: V2Keys,
 }
 
-impl Features {
-    /// Whether a member's log may hold requests that the new version cannot replay. A start replays the log
-    /// since the last raft snapshot, and 3.6 also reads that snapshot for keys that were deleted after it.
-    pub(crate) fn need_raft_snapshots(self, from: Version, to: Version) -> bool {
-        let serves_v2 = self.v2_keys == V2Keys::Absent;
-        crosses(from, to, WITHOUT_V2_REQUESTS) || (crosses(from, to, WITHOUT_V2) && serves_v2)
-    }
+/// Whether a member's log may hold requests that the new version cannot replay. A start replays the log since the last
+/// raft snapshot, and 3.6 also reads that snapshot for keys that were deleted after it. A v2 API that is off today may
+/// have been on since that snapshot, so only the versions decide.
+pub(crate) fn need_raft_snapshots(from: Version, to: Version) -> bool {
+    crosses(from, to, WITHOUT_V2) || crosses(from, to, WITHOUT_V2_REQUESTS)
 }
 
 /// Whether going from one version to the other passes the first release with some change.

@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Verification;
-use crate::evidence::features::Features;
-use crate::evidence::v2::V2Keys;
+use crate::evidence::features::need_raft_snapshots;
 use crate::plan::{Plan, Step};
 
 /// With etcd's defaults, a log that has reached this index no longer has its first entry.
@@ -23,7 +21,7 @@ pub(crate) enum Preparation {
     CopyAhead { member: Name, host: String },
     /// Makes these members write a raft snapshot, so that the newer etcd replays none of their old log. The newer
     /// etcd is installed by then, and a member that crashes would start with it too. So all are prepared at once.
-    ForceSnapshots { members: Vec<LiveMember>, version: Version },
+    ForceSnapshots { members: Vec<LiveMember> },
     /// Makes these voters write a raft snapshot, so that a new member of a full cluster receives their database. If it
     /// replayed the whole log, the history that was compacted away would fill it too.
     ShortenLog { voters: Vec<LiveMember> },
@@ -96,7 +94,7 @@ impl Prepared {
     pub(crate) fn mark_done(&mut self, preparation: &Preparation) {
         match preparation {
             Preparation::CopyAhead { member, .. } => _ = self.copied.insert(member.clone()),
-            Preparation::ForceSnapshots { members, .. } => {
+            Preparation::ForceSnapshots { members } => {
                 self.snapshotted.extend(members.iter().map(|member| member.id));
             }
             Preparation::ShortenLog { .. } => self.has_shortened_log = true,
@@ -110,10 +108,9 @@ impl Prepared {
         plan: &Plan,
         action: &Action,
         live: &Observation,
-        features: Features,
     ) -> Option<Preparation> {
         self.copy_ahead(plan, action, live)
-            .or_else(|| self.force_snapshots(plan, action, live, features))
+            .or_else(|| self.force_snapshots(plan, action, live))
             .or_else(|| self.shorten_log(plan, action, live))
             .or_else(|| self.verify_hashes(plan, action, live))
     }
@@ -129,7 +126,6 @@ impl Prepared {
         plan: &Plan,
         action: &Action,
         live: &Observation,
-        features: Features,
     ) -> Option<Preparation> {
         let version = action.op().started_version(plan.topology.cluster.version)?;
         plan.upgrade()?;
@@ -140,13 +136,11 @@ impl Prepared {
         };
         let members: Vec<_> = live.members.iter().filter(is_due).cloned().collect();
         let oldest = members.iter().filter_map(|member| member.version).min()?;
-        // A member that does not tell may serve the v2 API.
-        let v2_keys =
-            if features.v2_keys == V2Keys::Unknown { V2Keys::Absent } else { features.v2_keys };
-        if !(Features { v2_keys, ..features }).need_raft_snapshots(oldest, version) {
-            return None;
-        }
-        Some(Preparation::ForceSnapshots { members, version })
+        // Nothing can be appended without a leader, and the start of a member that is down may bring one back.
+        let may_end_outage = live.leader.is_none()
+            && members.iter().all(|member| plan.name(member) != action.member);
+        (need_raft_snapshots(oldest, version) && !may_end_outage)
+            .then_some(Preparation::ForceSnapshots { members })
     }
 
     fn shorten_log(&self, plan: &Plan, action: &Action, live: &Observation) -> Option<Preparation> {
@@ -177,11 +171,9 @@ impl Prepared {
 impl Plan {
     /// The preparations that a run may do if the cluster stays as planned, each with the step that it precedes.
     pub(crate) fn preparations(&self) -> Vec<(&Step, Preparation)> {
-        // A plan does not record whether members serve the v2 API.
-        let features = Features::default();
         let (mut prepared, mut all) = (Prepared::default(), Vec::new());
         for step in &self.steps {
-            while let Some(next) = prepared.next(self, &step.action, &self.base, features) {
+            while let Some(next) = prepared.next(self, &step.action, &self.base) {
                 prepared.mark_done(&next);
                 all.push((step, next));
             }
@@ -220,5 +212,25 @@ impl Plan {
         let comes_first = self.steps.iter().take(moved.id - 1).any(|step| step.action == *action);
         let health = live.member(moved.member_id?)?.health;
         (comes_first && health.may_run() && health != Health::Unknown).then_some(&to.host)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::{PlanOptions, build};
+    use crate::topology::Topology;
+
+    #[test]
+    fn raft_snapshots_come_before_3_6_unless_the_start_may_end_an_outage() {
+        const HEALTHY: &str = "voters=(m1*@3.5.32 m2@3.5.32 m3@3.5.32)";
+        let mut topology: Topology = "m1 m2 m3".parse().unwrap();
+        topology.cluster.version = "3.6.16".parse().ok();
+        let plan = build(&topology, &HEALTHY.parse().unwrap(), &PlanOptions::default());
+        for (live, is_due) in [(HEALTHY, true), ("voters=(m1^@3.5.32 m2! m3!)", false)] {
+            let next =
+                Prepared::default().next(&plan, &plan.steps[0].action, &live.parse().unwrap());
+            assert_eq!(matches!(next, Some(Preparation::ForceSnapshots { .. })), is_due, "{live}");
+        }
     }
 }

@@ -5,7 +5,7 @@ use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses};
+use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses, need_raft_snapshots};
 use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::safety::client_changes;
@@ -21,7 +21,7 @@ pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
         if crosses(from, to, NEW_AUTHENTICATION) {
             findings.push(mixed_authentication(features.authentication));
         }
-        findings.extend(features.need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
+        findings.extend(need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
     }
     findings.extend(removed_variables(plan, to));
     findings

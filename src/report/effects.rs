@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
-use crate::evidence::features::WITHOUT_V2_REQUESTS;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
@@ -85,11 +84,6 @@ impl<'p> Effects<'p> {
         Some(match preparation {
             Preparation::CopyAhead { .. } => {
                 Effect::new("serves during that copy", "the member still serves during that copy")
-            }
-            Preparation::ForceSnapshots { version, .. } if *version < WITHOUT_V2_REQUESTS => {
-                snapshot(
-                    "first makes the members write a raft snapshot, unless their v2 API is off",
-                )
             }
             Preparation::ForceSnapshots { .. } => {
                 snapshot("first makes the members write a raft snapshot")

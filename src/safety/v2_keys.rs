@@ -23,6 +23,6 @@ pub(super) fn none_block_the_upgrade(case: &Case<'_>) -> Option<Finding> {
     )
     .detail(evidence)
     .help("move the v2 clients to v3, then delete the v2 keys: `ETCDCTL_API=2 etcdctl rm --recursive KEY`")
-    .help("deleting the keys needs `ETCD_ENABLE_V2`: leave it on until the upgrade restarts the members")
+    .help("deleting the keys needs `ETCD_ENABLE_V2`")
     .into()
 }

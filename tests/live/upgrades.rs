@@ -258,6 +258,7 @@ fn v2_keys_are_refused_until_they_are_deleted() {
     assert!(sandbox.apply("", 3).contains("the v2 keys are in the data of"));
     serve_v2("true");
     sandbox.etcdctl("2", 0, "rm --recursive /folder");
+    serve_v2("false");
     let told = sandbox.finish(&new);
     assert!(told.contains("W0370") && told.contains("W0526"), "{told}");
 }

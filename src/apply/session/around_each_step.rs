@@ -173,8 +173,7 @@ impl<'p> Moment<'_, 'p> {
     }
 
     fn prepare(&self) -> Option<Chore<'p>> {
-        let (seen, features) = (&self.progress.seen, self.state.evidence.features());
-        self.state.prepared.next(self.plan, self.action?, seen, features).map(Chore::Prepare)
+        self.state.prepared.next(self.plan, self.action?, &self.progress.seen).map(Chore::Prepare)
     }
 
     fn install(&self) -> Option<Chore<'p>> {

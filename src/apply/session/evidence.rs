@@ -64,7 +64,7 @@ impl GatheredEvidence {
         self.data.as_ref().map(|data| data.value.clone()).unwrap_or_default()
     }
 
-    pub(super) fn features(&self) -> Features {
+    fn features(&self) -> Features {
         self.for_start.as_ref().map(|start| start.value.features).unwrap_or_default()
     }
 

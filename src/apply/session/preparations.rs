@@ -23,7 +23,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let work = async {
             match preparation {
                 Preparation::CopyAhead { member, .. } => Box::pin(self.copy_ahead(member)).await,
-                Preparation::ForceSnapshots { members, .. }
+                Preparation::ForceSnapshots { members }
                 | Preparation::ShortenLog { voters: members } => {
                     self.force_snapshots(members).await
                 }

@@ -14,6 +14,7 @@ const PATTERNS: &[(Cause, &[&str])] = &[
         Cause::Program,
         &["at step exec", "exec format error", "executable file not found", "downgrade"],
     ),
+    (Cause::Program, &["disallowed v2 wal", "disallowed custom content in v2store"]),
     (Cause::Address, &["already in use", "cannot assign requested", "port is already allocated"]),
     (Cause::Names, &["dial tcp: lookup ", "no such host", "failed to resolve"]),
     (Cause::Rights, &["permission denied", "at step user"]),

@@ -254,6 +254,8 @@ impl Scene {
             r#""$0" --bcrypt-cost 4 --data-dir "$PWD/data" >>etcd.log 2>&1 & echo $! >etcd.pid"#,
         ]);
         start.arg(self.path("bin/etcd")).current_dir(home).envs(job.settings());
+        // An upgrade appends entries until each member has written a raft snapshot.
+        start.envs((self.kind == Kind::Upgrade).then_some(("ETCD_SNAPSHOT_COUNT", "1000")));
         assert!(start.status().unwrap().success());
     }
 
