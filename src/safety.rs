@@ -38,7 +38,9 @@ use crate::topology::{MinCanLose, Policy};
 pub use alarms_and_elections::{troubles, unfinished_apply};
 pub(crate) use compact_and_disarm::alarm_is_back;
 pub(crate) use evidence::NamedEvidence;
-pub(crate) use known_bugs::{of_target as known_bugs_of_target, of_version as known_bugs_of};
+pub(crate) use known_bugs::{
+    advised_release, of_target as known_bugs_of_target, of_version as known_bugs_of,
+};
 pub use quorum::missed_floor;
 pub(crate) use quota::{NextQuota, Situation};
 pub(crate) use trusted_data::Trust;

@@ -8,7 +8,7 @@ use crate::evidence::disks::DiskInspections;
 use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses, need_raft_snapshots};
 use crate::plan::Plan;
 use crate::plan::document::Document;
-use crate::safety::client_changes;
+use crate::safety::{advised_release, client_changes};
 
 /// The findings about a plan's change of version, if it has one. The rule book judges each of its steps.
 pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
@@ -34,10 +34,11 @@ pub(crate) fn stale_members(disks: &DiskInspections) -> Option<Finding> {
         let ids: Vec<_> = found.as_ref()?.stale_members.iter().map(ToString::to_string).collect();
         (!ids.is_empty()).then(|| format!("the database of {name} lists {}", ids.join(", ")))
     });
+    let fixed = advised_release(Version::new(3, 5, 26));
     let finding =
         Finding::refusal("E0372", "members that were removed would come back with etcd 3.6")
             .details(lines)
-            .help("upgrade to 3.5.26 or later first, which deletes them");
+            .help(format!("upgrade to {fixed} or later first, which deletes them"));
     (!finding.details.is_empty()).then_some(finding)
 }
 

@@ -80,6 +80,12 @@ const KNOWN_BUGS: &[KnownBug] = &[
         source: "etcd issue 20221",
     },
     KnownBug {
+        trigger: Trigger::Nothing,
+        versions: &[v(4, 42)..v(4, 43), v(5, 28)..v(5, 29), v(6, 9)..v(6, 10)],
+        what: "with authentication, only the role `root` gets the member list and the alarms",
+        source: "etcd pull requests 21549, 21550 and 21551",
+    },
+    KnownBug {
         trigger: Trigger::Step(|case| matches!(case.op, Op::Compact { .. })),
         versions: &[v(4, 0)..v(4, 32), v(5, 0)..v(5, 14)],
         what: "a member that crashes while it compacts can come back with a lower revision",
@@ -168,14 +174,15 @@ pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
             versions.find_map(|version| Some((version, bug.fixed_after(version)?)))?;
         Finding::warning("W0304", format!("etcd {version} has a known bug: {}", bug.what))
             .detail(format!("source: {}", bug.source))
-            .help(format!("upgrade to {fixed} or later first"))
+            .help(format!("upgrade to {} or later first", advised_release(fixed)))
             .into()
     })
 }
 
 /// The bugs of a version that a cluster with this many voters runs. It is an error if a crash can lose writes.
 pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
-    let (finding, all_fixed) = listing(version, format!("etcd {version} has known bugs"))?;
+    let all_fixed = advised_release(version);
+    let finding = listing(version, format!("etcd {version} has known bugs"))?;
     let finding = finding.help(format!(
         "upgrade to {all_fixed} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"
     ));
@@ -188,23 +195,23 @@ pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
 /// The bugs of a version that a plan brings into the cluster.
 pub(crate) fn of_target(version: Version) -> Option<Finding> {
     let message = format!("this plan starts etcd {version}, which has known bugs");
-    let (finding, all_fixed) = listing(version, message)?;
+    let (finding, all_fixed) = (listing(version, message)?, advised_release(version));
     Some(finding.help(format!("choose {all_fixed} or later, by `cluster.version` in the file")))
 }
 
-/// A warning with the bugs that can hit a cluster while it stays on this minor version, and the first release without
-/// any of them.
-fn listing(version: Version, message: String) -> Option<(Finding, Version)> {
-    let lasting = || KNOWN_BUGS.iter().filter(|bug| !matches!(bug.trigger, Trigger::UpgradeTo(_)));
-    let fixed_after = |version: Version| lasting().filter_map(|bug| bug.fixed_after(version)).max();
-    let mut all_fixed = fixed_after(version)?;
-    // The release that fixes these bugs may have brought another.
-    while let Some(later) = fixed_after(all_fixed) {
-        all_fixed = later;
-    }
-    let bugs = lasting().filter(|bug| bug.fixed_after(version).is_some());
-    let lines = bugs.map(|bug| format!("{} ({})", bug.what, bug.source));
-    Some((Finding::warning("W0304", message).details(lines), all_fixed))
+/// The release that a help names instead of `version`: the one from which on its minor version has all known fixes.
+/// The release that fixes one bug often has another.
+pub(crate) fn advised_release(version: Version) -> Version {
+    let fixes = KNOWN_BUGS.iter().flat_map(|bug| bug.versions).map(|range| range.end);
+    fixes.filter(|fix| fix.without_patch() == version.without_patch()).fold(version, Version::max)
+}
+
+/// A warning with the bugs that can hit a cluster while it stays on this minor version.
+fn listing(version: Version, message: String) -> Option<Finding> {
+    let lasting = KNOWN_BUGS.iter().filter(|bug| !matches!(bug.trigger, Trigger::UpgradeTo(_)));
+    let bugs = lasting.filter(|bug| bug.fixed_after(version).is_some());
+    let lines: Vec<_> = bugs.map(|bug| format!("{} ({})", bug.what, bug.source)).collect();
+    (!lines.is_empty()).then(|| Finding::warning("W0304", message).details(lines))
 }
 
 impl KnownBug {
@@ -218,6 +225,16 @@ impl KnownBug {
 mod tests {
     use super::*;
 
+    /// A help says "or later", so the later releases count too.
+    #[test]
+    fn no_advised_release_has_a_known_bug() {
+        for range in KNOWN_BUGS.iter().flat_map(|bug| bug.versions) {
+            let Version { minor, patch, .. } = advised_release(range.start);
+            assert_eq!(minor, range.start.minor);
+            assert_eq!((patch..100).find_map(|later| of_target(v(minor, later))), None);
+        }
+    }
+
     #[test]
     fn only_a_version_that_loses_writes_needs_action() {
         let found = |version| {
@@ -228,11 +245,11 @@ mod tests {
                 "upgrade to {to} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"
             )
         };
-        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.28"))));
-        assert_eq!(found(v(5, 3)), Some((Severity::Warning, upgrade("3.5.28"))));
-        assert_eq!(found(v(4, 19)), Some((Severity::Warning, upgrade("3.4.42"))));
-        assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.9"))));
-        assert_eq!([v(4, 42), v(5, 28), v(6, 9)].map(found), [None, None, None]);
+        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.32"))));
+        assert_eq!(found(v(5, 3)), Some((Severity::Warning, upgrade("3.5.32"))));
+        assert_eq!(found(v(4, 19)), Some((Severity::Warning, upgrade("3.4.43"))));
+        assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.11"))));
+        assert_eq!([v(4, 43), v(5, 29), v(6, 10)].map(found), [None, None, None]);
 
         let is_urgent_alone = |version| of_version(version, 1).unwrap().severity == Severity::Error;
         assert_eq!([v(4, 20), v(5, 4)].map(is_urgent_alone), [true; 2]);
