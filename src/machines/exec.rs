@@ -10,6 +10,7 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
+use crate::cluster::survey::DiskState;
 use crate::evidence::v2::Inspection;
 use crate::machines::data_owner::{self, Inspected};
 use crate::machines::run_hook_or_exec::{Call, environment, variables};
@@ -107,13 +108,20 @@ impl ExecDriver {
         };
         self.check_not_forced(job).await?;
         data_owner::check_before_start(job, self.inspect(job)).await?;
-        data_owner::check_owner(job, self.inspect(job)).await?;
+        let has_nothing_to_remove = self.check_data_to_remove(job).await?;
         let is_long = matches!(job.op(), Op::MoveData { .. } | Op::Restore { .. });
         let limit = if is_long { exec.move_data_timeout } else { exec.timeout };
         let action: &'static str = (&job.task).into();
         let member = job.name();
         let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
-        self.execute(program, action, job, limit.0, on_line).await?;
+        let ended = self.execute(program, action, job, limit.0, on_line).await;
+        // The program has run all the same, for leftovers that `check` does not show, such as a separate WAL directory.
+        if has_nothing_to_remove {
+            let ignored = ended.map_or(", so the failure of that program is ignored", |()| "");
+            say(format!("`check` shows no data of {member} for `{action}`{ignored}").into());
+            return Ok(());
+        }
+        ended?;
         if matches!(job.op(), Op::Stop { .. }) {
             self.stopped().insert(job.member.clone());
         }
@@ -123,6 +131,21 @@ impl ExecDriver {
             say(format!("the data of {} is kept in {dir}", job.member).into());
         }
         Ok(())
+    }
+
+    /// Refuses to stop or remove what belongs to another member. Returns whether the job removes data that is gone
+    /// already, as after the loss of a disk. A plain `mv` or `rm` fails then.
+    async fn check_data_to_remove(&self, job: &Job) -> Result<bool, Finding> {
+        if !matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. }) {
+            return data_owner::check_owner(job, self.inspect(job)).await.map(|()| false);
+        }
+        let inspected = self.inspect(job).await;
+        let is_gone = match &inspected {
+            Ok(Inspected::Empty) => true,
+            Ok(Inspected::Found(found)) => found.disk.state == DiskState::PutAside,
+            Ok(Inspected::NotPossible) | Err(_) => false,
+        };
+        data_owner::check_owner(job, async { inspected }).await.map(|()| is_gone)
     }
 
     async fn execute(

@@ -271,3 +271,26 @@ fn another_member_is_neither_stopped_nor_wiped() {
     folder.topology.driver.exec.as_mut().unwrap().check = None;
     assert!(warns(folder.topology.driver.clone()));
 }
+
+#[test]
+fn a_program_may_fail_to_remove_data_that_is_gone() {
+    let folder =
+        Folder::new("{ kind: exec, exec: { putAside: [./act], wipe: [./act], check: [./check] } }");
+    folder.program("act", "exit 1");
+    let stopped = format!(
+        r#"{{ "memberID": "{MEMBER}", "clusterID": "{CLUSTER}", "state": "stopped",
+        "log": {{ "terms": {{"1": 1}}, "last": 7, "committed": 5 }}, "lists": [[], []] }}"#
+    );
+    let renamed = stopped.replace("stopped", "putAside");
+    let at = at("10.0.0.3");
+    for task in [HostTask::Wipe { at: at.clone() }, HostTask::PutAside { at, cluster: CLUSTER }] {
+        let job = job(&folder.topology, task);
+        for (found, is_done) in [("null", true), (&renamed, true), (&stopped, false), ("?", false)]
+        {
+            folder.program("check", &format!("echo '{found}'"));
+            let (done, said) = folder.perform(&job);
+            assert_eq!(done.is_ok(), is_done, "{found}");
+            assert_eq!(said.concat().contains("shows no data of m3"), is_done, "{said:?}");
+        }
+    }
+}
