@@ -44,7 +44,7 @@ pub(crate) use backup_contents::{Contents, contents};
 pub(crate) use excerpt::{DatabaseExcerpt, Wanted};
 pub(crate) use histories::{DatabaseReader, LocalDatabases, add_histories};
 pub(crate) use keyspace::{count_keys, read_keyspace};
-pub(crate) use salvage::{Replay, cause_of_failure};
+pub(crate) use salvage::{Replay, cause_of_failure, possible_loss};
 pub(crate) use scratch::{PrivateFolder, unlinked_file};
 pub(crate) use unpacked_backup::UnpackedBackup;
 pub(crate) use wal::{first_index, segments};
@@ -151,6 +151,7 @@ impl Directories {
                 v2_keys,
                 revision,
                 stale_members: Vec::new(),
+                has_incomplete_log: true,
                 database: in_database,
             }));
         }
@@ -166,7 +167,14 @@ impl Directories {
         let is_stale = |id: &MemberId| disk.lists.iter().flatten().all(|listed| listed.id != *id);
         let stale_members =
             members_in_database.iter().map(|member| member.id).filter(is_stale).collect();
-        Ok(Some(Inspection { disk, v2_keys, revision, stale_members, database: in_database }))
+        Ok(Some(Inspection {
+            disk,
+            v2_keys,
+            revision,
+            stale_members,
+            has_incomplete_log: wal.is_damaged || wal.has_remainder,
+            database: in_database,
+        }))
     }
 
     /// The index and content of the newest readable snapshot that the log refers to. Older entries may be

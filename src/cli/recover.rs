@@ -21,7 +21,7 @@ use crate::evidence::v2::{self, Inspection, V2KeysReport};
 use crate::gather::remains::survey;
 use crate::plan::advice::make_with_advice;
 use crate::plan::request::{Request, Task};
-use crate::storage::{Contents, Replay, UnpackedBackup, contents, inspection};
+use crate::storage::{Contents, Replay, UnpackedBackup, contents, inspection, possible_loss};
 use crate::topology::Driver;
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
@@ -132,6 +132,7 @@ pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec
                 let found = replay.to_file(file).await?;
                 let disk = V2KeysReport { name: "this disk".to_owned(), keys: found.v2_keys };
                 console.report(v2::warning("the database file", &[disk], None).as_slice());
+                console.report(possible_loss(&found).as_slice());
                 found.disk
             }
             None => replay.in_place().await?,

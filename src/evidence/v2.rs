@@ -43,6 +43,9 @@ pub struct Inspection {
     /// The members that the database lists, although raft has removed them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stale_members: Vec<MemberId>,
+    /// Whether a part of the log is missing or unreadable. Only the host itself knows that.
+    #[serde(skip)]
+    pub has_incomplete_log: bool,
     /// What its database says about the cluster.
     #[serde(flatten)]
     pub database: StoredState,
@@ -83,6 +86,7 @@ impl Inspection {
             v2_keys,
             revision,
             stale_members,
+            has_incomplete_log: false,
             database,
         }))
     }

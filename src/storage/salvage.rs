@@ -74,6 +74,21 @@ pub(super) fn stopped(
     Ok((directories, found))
 }
 
+/// Warns if the member may have acknowledged writes that a replay of its log does not bring back.
+pub(crate) fn possible_loss(found: &Inspection) -> Option<Finding> {
+    let last = found.disk.log.last;
+    let evidence = match found.disk.flaw {
+        _ if !found.has_incomplete_log => return None,
+        Some(Flaw::LostLog) => "the log is missing or damaged, so only the database was saved",
+        Some(_) => "the log is damaged, and was replayed only as far as it can be read",
+        None => {
+            "the log ends with an incomplete record, which is harmless only if a crash has torn it"
+        }
+    };
+    let warning = Finding::warning("W0481", format!("writes after index {last} may be lost"));
+    Some(warning.detail(evidence).detail("another member's data or a backup may have later writes"))
+}
+
 /// The line of etcd's log that most likely says why it has ended.
 pub(crate) fn cause_of_failure(log: &str) -> Option<&str> {
     let is_cause =
@@ -244,5 +259,41 @@ impl Directories {
             fs::copy(path, copy.snapshots.join(path.file_name().unwrap_or_default()))?;
         }
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The flaw and the warning for a recorded log without snapshots, from which etcd can rebuild the database.
+    fn after(damage: impl FnOnce(&mut Vec<u8>)) -> (Option<Flaw>, bool) {
+        const SEGMENT: &str = "member/wal/0000000000000000-0000000000000000.wal";
+        let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fast/data/3.5");
+        let mut log = fs::read(recorded.join(SEGMENT)).unwrap();
+        log.resize(1 << 16, 0);
+        damage(&mut log);
+        let folder = TempDir::new().unwrap();
+        Directories::create(folder.path()).unwrap();
+        fs::write(folder.path().join(SEGMENT), log).unwrap();
+        let (_, found) = stopped(folder.path(), None).unwrap();
+        (found.disk.flaw, possible_loss(&found).is_some())
+    }
+
+    #[test]
+    fn every_unreadable_record_is_reported() {
+        /// Where the fifth entry begins.
+        const RECORD: usize = 600;
+        assert_eq!(after(|_| {}), (None, false));
+
+        let damaged = (Some(Flaw::LostDatabase), true);
+        assert_eq!(after(|log| log[RECORD + 30] ^= 1), damaged);
+        // These look like a torn write and like the end of the log, but later records show more.
+        assert_eq!(after(|log| log[512..1024].fill(0)), damaged);
+        assert_eq!(after(|log| log[RECORD..RECORD + 8].fill(0)), damaged);
+
+        // A power failure can leave these, so etcd may still start on them.
+        assert_eq!(after(|log| log[1024..].fill(0)), (None, true));
+        assert_eq!(after(|log| log.truncate(RECORD + 30)), (None, true));
     }
 }

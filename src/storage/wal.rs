@@ -7,7 +7,7 @@ mod commit;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use super::entries;
@@ -31,6 +31,8 @@ pub(super) struct Wal {
     pub(super) changes: BTreeMap<u64, ConfChange>,
     pub(super) v2_writes: BTreeMap<u64, V2Write>,
     pub(super) is_damaged: bool,
+    /// Whether anything follows the last intact record. A power failure can cause that too.
+    pub(super) has_remainder: bool,
     segments: Vec<PathBuf>,
     /// The term of the vote, which may be later than the term of the last entry.
     term: u64,
@@ -45,6 +47,9 @@ type PassOn<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
 
 /// The buffer size. A segment has 64 MB, so it is read and written in parts.
 const BUFFER: usize = 1 << 16;
+
+/// How many bytes after the last intact record are searched for later records.
+const SEARCHED: u64 = 1 << 20;
 
 /// The kinds of records (`wal.go`).
 const METADATA: u64 = 1;
@@ -96,8 +101,16 @@ impl Wal {
             wal.is_damaged =
                 !wal.read_segment(BufReader::with_capacity(BUFFER, file), size, pass_on)?;
             if wal.is_damaged {
-                break;
+                return Ok(wal);
             }
+        }
+        // An early end of any other segment breaks the chain of checksums.
+        if let Some(last) = segments.last() {
+            let (mut file, mut remainder) = (File::open(last)?, Vec::new());
+            file.seek(SeekFrom::Start(wal.end.try_into().map_err(io::Error::other)?))?;
+            file.take(SEARCHED).read_to_end(&mut remainder)?;
+            wal.has_remainder = remainder.iter().any(|byte| *byte != 0);
+            wal.is_damaged = wal.has_remainder && was_synced(&remainder);
         }
         Ok(wal)
     }
@@ -238,4 +251,26 @@ fn is_torn(frame: &[u8], begin: usize) -> bool {
     let (first, rest) = frame.split_at((SECTOR - begin % SECTOR).min(frame.len()));
     let mut sectors = rest.chunks(SECTOR).chain([first]);
     sectors.any(|sector| sector.iter().all(|byte| *byte == 0))
+}
+
+/// Whether the records after an unreadable one prove that it had reached the disk. Then it is damage, however much it
+/// looks like a torn write or the end of the log.
+///
+/// etcd writes entries, then its state, and syncs before it writes more (`WAL.Save`). So the proof is an entry, a state
+/// and any third record whose checksums continue each other.
+fn was_synced(remainder: &[u8]) -> bool {
+    let is_proof = |mut rest: &[u8]| {
+        let mut next = || {
+            let (head, frame) = rest.split_first_chunk()?;
+            let (length, padding) = lengths(*head);
+            rest = frame.get(length..)?.get(padding..)?;
+            frame.get(..length)
+        };
+        let entry = next().filter(|record| number(record, 1) == ENTRY)?;
+        let state = next().filter(|record| number(record, 1) == STATE)?;
+        let mut wal = Wal { checksum: number(entry, 2).try_into().ok()?, ..Wal::default() };
+        Some(wal.take(state) && wal.take(next()?))
+    };
+    // Records begin at multiples of eight bytes.
+    (0..remainder.len()).step_by(8).any(|at| remainder.get(at..).and_then(is_proof) == Some(true))
 }

@@ -88,6 +88,7 @@ impl World {
         Ok(Some(Inspection {
             disk,
             v2_keys: V2Keys::Absent,
+            has_incomplete_log: false,
             revision,
             stale_members: Vec::new(),
             database: StoredState {
