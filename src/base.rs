@@ -5,6 +5,7 @@ pub(crate) mod exit_code;
 pub mod finding;
 pub(crate) mod help;
 pub mod json;
+pub(crate) mod p521;
 pub mod spelling;
 pub(crate) mod state_folder;
 pub mod text;

@@ -2,7 +2,6 @@
 //! [`p521`] and [`files`]. Names, dates and signatures are verified for all of them.
 
 mod files;
-mod p521;
 mod rejection;
 mod verifier;
 
@@ -18,6 +17,7 @@ use super::Settings;
 use super::connection_settings::is_https;
 use crate::base::finding::Finding;
 use crate::base::help::Remedy;
+use crate::base::p521;
 use crate::base::url::Url;
 use crate::evidence::hosts::Certificate;
 

@@ -133,14 +133,13 @@ impl Certificates {
         // A certificate may have the same name as its CA, so only the key shows that it is not self-signed.
         pool.retain(|(candidate, _)| candidate.subject != last.subject);
         loop {
-            let issuers =
-                pool.extract_if(.., |(candidate, _)| last.issuer.may_be(&candidate.subject));
+            let issuers = pool.extract_if(.., |(candidate, _)| last.is_issued_by(candidate));
             let Some((issuer, source)) = issuers.max_by_key(|(candidate, _)| candidate.expires)
             else {
                 return;
             };
             self.add_ca(Validity::new(issuer, source), kind == Kind::Peer);
-            if issuer.issuer.may_be(&issuer.subject) {
+            if issuer.is_issued_by(issuer) {
                 return;
             }
             last = issuer;

@@ -12,8 +12,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SigningKey};
 use x509_parser::parse_x509_certificate;
 
-use super::p521;
 use crate::base::finding::Finding;
+use crate::base::p521;
 
 pub(in crate::etcd) const UNSUPPORTED_KEY: &str = "E0445";
 

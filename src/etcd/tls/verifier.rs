@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 
-use super::p521::ALGORITHMS;
+use crate::base::p521::ALGORITHMS;
 use crate::base::url::Url;
 
 /// The CAs whose certificates are accepted.

@@ -2,13 +2,16 @@
 
 use std::net::IpAddr;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::parse_x509_certificate;
 use x509_parser::pem::Pem;
+use x509_parser::public_key::PublicKey;
 
 use crate::base::json::is_default;
+use crate::base::p521::ALGORITHMS;
 use crate::base::url::canonical_host;
 
 /// The fields of a certificate that the checks need.
@@ -32,6 +35,9 @@ pub(crate) struct Certificate {
     /// Who has signed it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub issuer: Party,
+    /// The whole certificate in Base64, for its public key and its signature.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub der: String,
     /// The certificates that follow it in its file.
     #[serde(default, skip_serializing_if = "is_default")]
     pub following: Vec<Self>,
@@ -52,12 +58,6 @@ impl Party {
     pub(crate) fn common_name(&self) -> Option<&str> {
         let parts = self.name.split(", ").flat_map(|part| part.split(" + "));
         parts.filter_map(|part| part.strip_prefix("CN=")).last()
-    }
-
-    /// Whether the two may be the same party: the names are equal, and so are the key ids if both are known.
-    pub(crate) fn may_be(&self, other: &Self) -> bool {
-        let ids = self.key_id.as_ref().zip(other.key_id.as_ref());
-        self.name == other.name && ids.is_none_or(|(own, other)| own == other)
     }
 }
 
@@ -105,6 +105,7 @@ impl Certificate {
             is_for_clients: usage.is_none_or(|usage| usage.value.client_auth || usage.value.any),
             subject,
             issuer,
+            der: BASE64_STANDARD.encode(der),
             following: Vec::new(),
         })
     }
@@ -112,6 +113,35 @@ impl Certificate {
     /// This certificate and those that follow it in its file.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(&self.following)
+    }
+
+    /// Whether Go takes `ca` for the issuer. It goes by the name and the signature, and uses key ids only to order the
+    /// candidates: tools compute different ids for the same key. Here they decide only if the signature cannot.
+    pub(crate) fn is_issued_by(&self, ca: &Self) -> bool {
+        let ids = self.issuer.key_id.as_ref().zip(ca.subject.key_id.as_ref());
+        let ids_fit = ids.is_none_or(|(wanted, present)| wanted == present);
+        self.issuer.name == ca.subject.name && self.has_signature_of(ca).unwrap_or(ids_fit)
+    }
+
+    /// `None`: the algorithm is not supported, or an earlier release has recorded the certificates.
+    fn has_signature_of(&self, ca: &Self) -> Option<bool> {
+        let (own_der, ca_der) =
+            (BASE64_STANDARD.decode(&self.der).ok()?, BASE64_STANDARD.decode(&ca.der).ok()?);
+        let (_, own) = parse_x509_certificate(&own_der).ok()?;
+        let (_, ca) = parse_x509_certificate(&ca_der).ok()?;
+        let (key, signed) = (ca.public_key(), own.tbs_certificate.as_ref());
+        // ring reports a key of any other size as a wrong signature. The encoding adds a byte to 2048 to 8192 bits.
+        if matches!(key.parsed(), Ok(PublicKey::RSA(rsa)) if !(257..=1025).contains(&rsa.modulus.len()))
+        {
+            return None;
+        }
+        let has = |der: &[u8], id: &[u8]| der.windows(id.len()).any(|bytes| bytes == id);
+        let fitting = ALGORITHMS.all.iter().filter(|algorithm| {
+            has(key.raw, &algorithm.public_key_alg_id())
+                && has(signed, &algorithm.signature_alg_id())
+        });
+        let (key, signature) = (&key.subject_public_key.data, &own.signature_value.data);
+        fitting.map(|algorithm| algorithm.verify_signature(key, signed, signature).is_ok()).max()
     }
 
     /// Whether the certificate looks like one that `--peer-auto-tls` generates. No member verifies those
@@ -137,4 +167,35 @@ fn name(name: &GeneralName<'_>) -> Option<String> {
     let v4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
     let address = v4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));
     address.ok().map(|address| address.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use support::Pki;
+
+    use super::*;
+
+    #[test]
+    fn the_key_makes_the_issuer_and_not_its_id() {
+        let folder = tempfile::tempdir().unwrap();
+        let pki = Pki::new(folder.path());
+        let curve = |name| format!("ec -pkeyopt ec_paramgen_curve:{name}");
+        for kind in ["rsa:2048", &curve("P-256"), &curve("P-521"), "ed25519", "rsa:1024"] {
+            let all = pki.run(&format!(
+                "request() {{ openssl req -config /dev/null -nodes \"$@\"; }}
+                ca() {{ id=$1; shift; request -x509 -subj /CN=ca -addext subjectKeyIdentifier=$id \"$@\"; }}
+                ca 01 -newkey {kind} -keyout first.key -out first.crt
+                echo authorityKeyIdentifier=DER:3003800101 >extensions
+                request -newkey ed25519 -keyout own.key -subj /CN=m |
+                  openssl x509 -req -CA first.crt -CAkey first.key -set_serial 1 -extfile extensions
+                cat first.crt
+                ca 02 -key first.key
+                ca 01 -newkey {kind} -keyout other.key"
+            ));
+            let own = Certificate::from_pem(&all).unwrap();
+            let issuers: Vec<_> = own.following.iter().map(|ca| own.is_issued_by(ca)).collect();
+            let is_verified = kind != "rsa:1024";
+            assert_eq!(issuers, [true, is_verified, !is_verified], "{kind}");
+        }
+    }
 }

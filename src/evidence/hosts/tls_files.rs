@@ -62,10 +62,7 @@ impl CertificateFile {
     }
 
     fn has_signed(&self, other: &Self) -> bool {
-        other
-            .certificate
-            .all()
-            .any(|link| self.certificate.all().any(|own| own.subject.may_be(&link.issuer)))
+        other.certificate.all().any(|link| self.certificate.all().any(|own| link.is_issued_by(own)))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Whether a starting member and the running members accept each other's peer certificates.
 //!
-//! Issuers are compared by name and key id, and no signature is verified. That is enough to find a step of a CA
+//! Only issuers and dates are checked, and no constraints of a chain. That is enough to find a step of a CA
 //! rotation that comes too early.
 
 use crate::base::finding::Finding;
@@ -90,8 +90,7 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
         return Some(format!("`{path}` of {} has expired", owner.name).into());
     }
     let is_anchor = |ca: &&Certificate| {
-        shown.all().any(|certificate| certificate.issuer.may_be(&ca.subject))
-            || shown.subject == ca.subject
+        shown.all().any(|certificate| certificate.is_issued_by(ca)) || shown.subject == ca.subject
     };
     let (verifier, owner, issuer) = (&verifier.name, &owner.name, &shown.issuer.name);
     let Some(end) = trusted.all().filter(is_anchor).map(|ca| ca.expires).max() else {
@@ -107,8 +106,7 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
         let line = format!("`{issuer}` in `{ca_path}` of {verifier} has expired");
         return Some(HandshakeFailure { line, is_ca_expired: true });
     }
-    let issuers =
-        shown.following.iter().chain(trusted.all()).filter(|ca| shown.issuer.may_be(&ca.subject));
+    let issuers = shown.following.iter().chain(trusted.all()).filter(|ca| shown.is_issued_by(ca));
     let end = issuers.map(|ca| ca.expires).max()?;
     has_ended(end).then(|| format!("`{issuer}` in `{path}` of {owner} has expired").into())
 }

@@ -22,7 +22,7 @@ type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 /// The order matters. TLS 1.3 uses the first algorithm of a scheme. In TLS 1.2 a scheme names only the hash,
 /// and a server picks the first scheme that it can use. That must not be SHA-512, which ring lacks for the
 /// other curves.
-pub(super) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
+pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     const SHA256: Algorithm = &EcdsaP521::Sha256;
     const SHA384: Algorithm = &EcdsaP521::Sha384;
     const SHA512: Algorithm = &EcdsaP521::Sha512;
@@ -84,11 +84,11 @@ impl SignatureVerificationAlgorithm for EcdsaP521 {
 
 /// A client's private key.
 #[derive(Clone, Debug)]
-pub(super) struct PrivateKey(SigningKey);
+pub(crate) struct PrivateKey(SigningKey);
 
 impl PrivateKey {
     /// Reads PKCS #8 or SEC 1. `None`: the data is not a key on this curve.
-    pub(super) fn from_der(der: &[u8]) -> Option<Self> {
+    pub(crate) fn from_der(der: &[u8]) -> Option<Self> {
         SecretKey::from_der(der).ok().map(|key| Self(key.into()))
     }
 }
