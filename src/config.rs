@@ -7,6 +7,7 @@
 
 mod compose;
 mod config_file;
+mod conflicting_settings;
 mod container;
 mod disk_overlay;
 mod flag_types;
@@ -33,6 +34,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use compose::container::Surroundings;
 pub(crate) use compose::{ComposeProject, ComposeService};
+pub(crate) use conflicting_settings::Conflict;
 pub(crate) use container::existing::ContainerCommand;
 pub(crate) use container::{ContainerSpec, Engine, Volume};
 pub(crate) use flags::of_process;

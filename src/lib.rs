@@ -130,6 +130,7 @@
 //! | | Which survivor does it pick? | `plan/recovery/choose_survivor.rs` |
 //! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |
 //! | hosts | Will etcd run on this host? | `plan/start_obstacles.rs` |
+//! | | Do its settings fit each other? | `config/conflicting_settings.rs`; `machines/trial_start.rs` asks etcd |
 //! | | Why is a member down, and what is the remedy? | `diagnosis/outage/main_cause.rs`, `diagnosis/outage/remedy.rs` |
 //! | | Which change of members was left half done? | `diagnosis/outage/membership.rs` |
 //! | | Does data have writes that the cluster lacks? | `evidence/hosts/own_writes.rs`; `storage/histories.rs` compares |

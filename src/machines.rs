@@ -29,6 +29,7 @@ mod run_hook_or_exec;
 pub mod script;
 mod ssh;
 mod subprocess;
+mod trial_start;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -318,9 +319,9 @@ impl Machines {
     }
 
     /// Refuses a start that would get `force-new-cluster` from this machine.
-    async fn check_not_forced(&self, job: &HostJob) -> Result<(), Finding> {
+    async fn check_start(&self, job: &HostJob) -> Result<(), Finding> {
         match &self.driver {
-            HostDriver::Process(process) => process.check_not_forced(job).await,
+            HostDriver::Process(process) => process.check_start(job).await,
             HostDriver::Exec(exec) => exec.check_not_forced(job).await,
             // These drivers pass nothing on from this machine. The probe or the start script searches the host.
             HostDriver::Ssh(_) | HostDriver::Manual(_) => Ok(()),

@@ -33,7 +33,9 @@ pub(crate) use facts::{
 };
 pub use last_start::HostReport;
 pub(crate) use last_start::{LastStart, OpenFiles, RunState};
-pub(crate) use readiness::{FileState, KeyPair, Listener, Reach, Readiness, image_version};
+pub(crate) use readiness::{
+    FileState, KeyPair, Listener, Reach, Readiness, RejectedSettings, image_version,
+};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 pub(crate) use tls_files::{CertificateFile, TlsFiles};

@@ -97,8 +97,8 @@ impl Machines {
         let data = join_all(dead.map(|job| self.check_data(job))).await;
         // That check includes the installed version, so it waits for the hook `install`.
         let installed = jobs.iter().filter(|job| !plan.awaits_install(job));
-        let forced = join_all(installed.map(|job| self.check_not_forced(job))).await;
-        findings.extend(data.into_iter().chain(forced).filter_map(Result::err));
+        let starts = join_all(installed.map(|job| self.check_start(job))).await;
+        findings.extend(data.into_iter().chain(starts).filter_map(Result::err));
         if let HostDriver::Process(process) = &self.driver
             && jobs.iter().any(Job::starts)
         {

@@ -64,6 +64,6 @@ impl Machines {
         if let HostDriver::Ssh(ssh) = &self.driver {
             return ssh.check_installed(&self.revealed(restart)).await;
         }
-        self.check_not_forced(restart).await
+        self.check_start(restart).await
     }
 }

@@ -19,13 +19,15 @@ use crate::base::version::Version;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
-use crate::evidence::hosts::Owner;
+use crate::config::Key;
+use crate::evidence::hosts::{Owner, RejectedSettings};
 use crate::evidence::remains::BackupFacts;
 use crate::machines::data_owner::{self, Inspected, WAL_SPACE};
 use crate::machines::force_new_cluster;
 use crate::machines::local::{self, is_on_path, is_program};
 use crate::machines::script::{Host, MoveSource, Runner, Script};
 use crate::machines::subprocess::{self, OnLine};
+use crate::machines::trial_start;
 use crate::plan::job::Job;
 use crate::storage;
 use crate::topology::Topology;
@@ -94,11 +96,32 @@ impl ProcessDriver {
         Ok(storage::inspection(data_dir.as_ref(), None)?.into())
     }
 
-    pub(super) async fn check_not_forced(&self, job: &Job) -> Result<(), Finding> {
+    /// Refuses a start with `force-new-cluster`, with the wrong version, or with settings that etcd rejects.
+    pub(super) async fn check_start(&self, job: &Job) -> Result<(), Finding> {
         if !job.starts() {
             return Ok(());
         }
-        force_new_cluster::check(job, &self.host(job)).await
+        force_new_cluster::check(job, &self.host(job)).await?;
+        self.rejected_settings(job)
+            .await
+            .map_or(Ok(()), |rejected| Err(rejected.refusal(&job.place().host, &job.member)))
+    }
+
+    async fn rejected_settings(&self, job: &Job) -> Option<RejectedSettings> {
+        let inherited = env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        let values = inherited
+            .chain(job.settings())
+            .map(|(name, value)| (Key::from_variable(&name), value))
+            .collect();
+        let asks = trial_start::command(self.etcd.to_str()?, &values)?;
+        let script = format!("as_etcd() {{ \"$@\"; }}\n{asks}\n");
+        let mut output = String::new();
+        let on_line: &mut OnLine<'_> = &mut |_, line| output.extend([line.as_str(), "\n"]);
+        subprocess::run(&mut Command::new("sh"), &script, local::READ_TIMEOUT, on_line)
+            .await
+            .ok()?;
+        trial_start::rejection(&output, &values)
     }
 
     pub(super) fn data_directory(&self, job: &Job) -> String {

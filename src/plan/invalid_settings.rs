@@ -3,31 +3,47 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
-use crate::config::Mistake;
+use crate::config::{Conflict, Mistake};
 use crate::evidence::hosts::variables;
 use crate::evidence::secret_values;
 use crate::plan::Plan;
 
+/// A conflict that a setting on the host may resolve is only a warning, if the driver cannot see that setting.
 pub(super) fn refusals(plan: &Plan) -> Vec<Finding> {
     let running = plan.base.members.iter().filter_map(|member| member.version).max();
     let version = plan.topology.cluster.version.or(running);
+    let driver = plan.topology.driver.capabilities();
     let mut members = BTreeMap::<_, Vec<&str>>::new();
     for entry in &plan.topology.members {
         let starts = plan.steps_of(&entry.name).any(|step| step.op().applies_settings());
-        let values = variables(entry)
-            .into_iter()
-            .filter(|(_, value)| starts && value != secret_values::WITHHELD);
-        for mistake in values.filter_map(|(key, value)| Mistake::in_value(&key, &value, version)) {
-            members.entry(mistake).or_default().push(&entry.name);
+        let mut values = variables(entry);
+        values.retain(|_, value| starts && value != secret_values::WITHHELD);
+        for mistake in
+            values.iter().filter_map(|(key, value)| Mistake::in_value(key, value, version))
+        {
+            members.entry((mistake, None)).or_default().push(&entry.name);
+        }
+        for Conflict { mistake, assumed } in Conflict::all(&values, version) {
+            // A local process has no other settings than the file's, and the checks of a probed host see all of them.
+            let unseen = assumed.filter(|_| !driver.runs_locally);
+            if unseen.is_none() || !driver.probes_hosts {
+                members.entry((mistake, unseen)).or_default().push(&entry.name);
+            }
         }
     }
-    let refusal = |(Mistake { problem, remedy }, names): (_, Vec<_>)| {
-        Finding::refusal(
-            "E0528",
-            format!("{} would not start with the settings of the file", names.join(", ")),
-        )
-        .detail(problem)
-        .help(remedy)
+    let finding = |((Mistake { problem, remedy }, unseen), names): ((_, Option<&str>), Vec<_>)| {
+        let names = names.join(", ");
+        let finding = match unseen {
+            None => Finding::refusal(
+                "E0528",
+                format!("{names} would not start with the settings of the file"),
+            ),
+            Some(unseen) => Finding::warning(
+                "W0590",
+                format!("{names} will not start unless the host itself sets `{unseen}`"),
+            ),
+        };
+        finding.detail(problem).help(remedy)
     };
-    members.into_iter().map(refusal).collect()
+    members.into_iter().map(finding).collect()
 }

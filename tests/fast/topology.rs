@@ -176,3 +176,46 @@ fn a_wrong_value_refuses_only_a_plan_that_starts_a_member() {
         );
     }
 }
+
+#[test]
+fn settings_must_fit_each_other() {
+    const PERSIST: &str = "EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT_PERSIST=true";
+    let codes = |driver: &str, version: &str, settings: &str| {
+        let live = format!("voters=(m1*@{version} m2@{version} m3@{version})").parse().unwrap();
+        let mut file: etcdplan::topology::Topology = "m1 m2 m4".parse().unwrap();
+        file.driver = serde_yaml::from_str(&format!("kind: {driver}")).unwrap();
+        for (name, value) in settings.split(' ').filter_map(|setting| setting.split_once('=')) {
+            file.members[2].host.env.insert(format!("ETCD_{name}"), value.into());
+        }
+        let plan = build(&file, &live, &PlanOptions::default());
+        let codes = plan.findings.iter().map(|found| &*found.code);
+        let codes: String = codes.filter(|code| ["E0528", "W0590"].contains(code)).collect();
+        assert_eq!(plan.applyable, codes != "E0528");
+        codes
+    };
+    for (wrong, remedy, may_be_on_host) in [
+        ("HEARTBEAT_INTERVAL=500", "ELECTION_TIMEOUT=2_500", true),
+        ("HEARTBEAT_INTERVAL=500 ELECTION_TIMEOUT=2499", "ELECTION_TIMEOUT=2500", false),
+        ("HEARTBEAT_INTERVAL=0", "HEARTBEAT_INTERVAL=1", false),
+        ("ELECTION_TIMEOUT=50001", "ELECTION_TIMEOUT=50000", false),
+        ("TLS_MIN_VERSION=TLS1.3 TLS_MAX_VERSION=TLS1.2", "TLS_MIN_VERSION=TLS1.2", false),
+        ("TLS_MIN_VERSION=TLS1.3 CIPHER_SUITES=TLS_AES_128_GCM_SHA256", "CIPHER_SUITES=", false),
+        (PERSIST, "EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT=true", true),
+        (
+            "FEATURE_GATES=LeaseCheckpointPersist=true",
+            "FEATURE_GATES=LeaseCheckpointPersist=true,LeaseCheckpoint=true",
+            false,
+        ),
+        ("ENABLE_LOG_ROTATION=true", "LOG_OUTPUTS=/var/log/etcd.log", true),
+    ] {
+        let expected = if may_be_on_host { ["E0528", "W0590", ""] } else { ["E0528"; 3] };
+        assert_eq!(
+            ["process", "manual", "ssh"].map(|driver| codes(driver, "3.6.16", wrong)),
+            expected,
+            "{wrong}"
+        );
+        assert_eq!(codes("process", "3.6.16", &format!("{wrong} {remedy}")), "", "{remedy}");
+    }
+    // This version ignores the variable.
+    assert_eq!(codes("process", "3.7.0", PERSIST), "");
+}

@@ -1,4 +1,4 @@
-//! Upgrades of local processes. Each needs certain releases, so they run by name:
+//! Upgrades of local processes. Most need certain releases, so they run by name:
 //! `cargo test --test live upgrades:: -- --ignored`.
 
 use std::fs;
@@ -66,6 +66,19 @@ impl Sandbox {
         let ran = etcdctl.args(line.split(' ')).output().unwrap();
         assert!(ran.status.success(), "{line}: {ran:?}");
         String::from_utf8(ran.stdout).unwrap()
+    }
+}
+
+/// No rule of etcdplan knows this mistake, so the refusal comes from the installed etcd.
+#[test]
+fn etcd_is_asked_about_its_settings_before_a_member_stops() {
+    for etcd in Program::all() {
+        let sandbox = Sandbox { desk: Desk::new(&etcd) };
+        sandbox.desk.start_sandbox(1);
+        sandbox.set("ETCD_LISTEN_METRICS_URLS", "http://metrics.invalid:2381");
+        let told = sandbox.apply("--restart all --allow-outage", 3);
+        assert!(told.contains("E0512") && told.contains("expected IP in URL"), "{told}");
+        sandbox.etcdctl("3", 0, "put still serves");
     }
 }
 

@@ -5,10 +5,14 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::finding::Finding;
 use crate::base::json::is_default;
+use crate::base::text::Text;
 use crate::base::version::Version;
+use crate::config::{Key, Values};
 use crate::evidence::hosts::Certificate;
 use crate::evidence::hosts::disks::FileSystem;
+use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
 
 /// What was found for the settings that etcd will start with. An absent value is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -25,6 +29,9 @@ pub(crate) struct Readiness {
     /// The error with which that binary rejects its flags.
     #[serde(skip_serializing_if = "is_default")]
     pub rejection: Option<String>,
+    /// The settings that this binary does not accept together.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rejected_settings: Option<RejectedSettings>,
     /// The images of etcd that the container runtime has.
     #[serde(skip_serializing_if = "is_default")]
     pub images: Option<Vec<String>>,
@@ -83,6 +90,44 @@ pub(crate) struct Readiness {
     pub listeners: Vec<Listener>,
     /// The result of connecting to the `host:port` of each other member.
     pub reach: BTreeMap<String, Reach>,
+}
+
+/// Settings with which etcd's own validation has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct RejectedSettings {
+    /// What etcd was asked about. The answer says nothing about a start with other settings.
+    pub tried: Values,
+    /// etcd's error.
+    pub reason: Text,
+}
+
+impl RejectedSettings {
+    /// The settings that etcd can validate without an effect. `None`: there are none, or the answer could be wrong.
+    pub(crate) fn to_try(values: &Values) -> Option<Values> {
+        // The validation opens the log, and a log level can hide its result. The other words are those of paths,
+        // secrets and the member's identity. No rule of etcd ties a setting that is left out to one that is tried.
+        const LEFT_OUT: &str = "_LOG _DEBUG _FILE _DIR _TOKEN _DISCOVERY _PROXY _CLUSTER _PEER_URLS _CLIENT_URLS \
+             ETCD_NAME ETCD_VERSION";
+        let mut tried = values.clone();
+        tried.retain(|key, value| {
+            let is_left_out = LEFT_OUT.split(' ').any(|word| key.as_str().contains(word));
+            let is_read = key.is_known() || key.as_str() == "ETCD_UNSUPPORTED_ARCH";
+            is_read && !is_left_out && !value.is_empty()
+        });
+        let is_plain = tried.iter().all(|(key, value)| {
+            !(value.contains('$')
+                || [WITHHELD, OTHER].contains(&value.as_str())
+                || is_secret(key.as_str(), value))
+        });
+        // etcd reads a configuration file by other rules than variables.
+        (is_plain && !tried.is_empty() && !values.contains_key(&Key::CONFIG_FILE)).then_some(tried)
+    }
+
+    pub(crate) fn refusal(&self, host: &str, member: &str) -> Finding {
+        Finding::refusal("E0512", format!("`{host}`: etcd rejects the settings of {member}"))
+            .detail(self.reason.as_str())
+            .help("correct it in `host.env`; an empty value there removes a setting")
+    }
 }
 
 /// The state of a file, as the unit's user sees it.

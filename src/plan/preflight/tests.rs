@@ -6,10 +6,10 @@ use super::fixture::{Bed, FILE};
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health};
-use crate::config::NotUnderstood;
+use crate::config::{Key, NotUnderstood};
 use crate::evidence::hosts::{
-    Certificate, DataState, FileState, HostFacts, KeyPair, Listener, Owner, Reach, Starter,
-    Supervisor, Unit,
+    Certificate, DataState, FileState, HostFacts, KeyPair, Listener, Owner, Reach,
+    RejectedSettings, Starter, Supervisor, Unit,
 };
 use crate::plan::make::make;
 use crate::plan::request::{Request, Task};
@@ -275,10 +275,32 @@ fn a_pod_gets_no_certificate_from_outside_its_volumes() {
 #[test]
 fn the_election_timeout_fits_the_heartbeat() {
     let mut bed = Bed::restart();
+    bed.store(3, "ETCD_ELECTION_TIMEOUT", "1000");
     for (timeout, is_refused) in [("499", true), ("500", false), ("50000", false), ("50001", true)]
     {
-        bed.ask_for("ETCD_ELECTION_TIMEOUT", timeout);
+        bed.stored(3).get_mut("ETCD_ELECTION_TIMEOUT").unwrap().value = timeout.to_owned();
         assert_eq!(bed.findings().contains("E0512"), is_refused, "{timeout}");
+    }
+
+    let mut bed = Bed::restart();
+    bed.ask_for("ETCD_HEARTBEAT_INTERVAL", "500");
+    bed.assert_finds("an election timeout of 1000 ms with a heartbeat of 500 ms");
+    bed.store(3, "ETCD_ELECTION_TIMEOUT", "5000");
+    assert!(!bed.findings().contains("E0512"), "{}", bed.findings());
+}
+
+#[test]
+fn the_verdict_of_etcd_counts_only_for_the_settings_that_it_was_asked_about() {
+    const NAME: &str = "ETCD_EXPERIMENTAL_COMPACT_HASH_CHECK_TIME";
+    let mut bed = Bed::restart();
+    let mut values = bed.host(3).settings().unwrap();
+    values.insert(Key::named(NAME), "0s".to_owned());
+    let tried = RejectedSettings::to_try(&values).unwrap();
+    bed.host(3).readiness.rejected_settings =
+        Some(RejectedSettings { tried, reason: "must be >0".into() });
+    for (time, is_refused) in [("0s", true), ("1m", false)] {
+        bed.ask_for(NAME, time);
+        assert_eq!(bed.findings().contains("must be >0"), is_refused, "{}", bed.findings());
     }
 }
 

@@ -224,7 +224,7 @@ fn is_other_image(start: &Start<'_>) -> bool {
 }
 
 fn removed(start: &Start<'_>, key: &Key) -> Option<Removed> {
-    Removed::find(key, start.values.get(key)?, planned_version(start).or(installed_version(start))?)
+    Removed::find(key, start.values.get(key)?, next_version(start)?)
 }
 
 /// `None` if the stored settings were not read.
@@ -233,6 +233,10 @@ fn is_passed_as_flag(start: &Start<'_>, key: &Key) -> Option<bool> {
         start.changes.iter().find(|change| change.key == *key).map(|change| &change.place);
     let place = written.or_else(|| Some(start.facts.stored.as_ref()?.place_of(key, None)))?;
     Some(is_flag(&place.syntax))
+}
+
+pub(super) fn next_version(start: &Start<'_>) -> Option<Version> {
+    planned_version(start).or(installed_version(start))
 }
 
 fn planned_version(start: &Start<'_>) -> Option<Version> {

@@ -1,12 +1,12 @@
 //! Whether a member's settings can be read and written, and whether etcd starts with them.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::cluster::observation::LiveMember;
-use crate::config::{Key, Mistake, NotUnderstood, Syntax, Values};
-use crate::evidence::hosts::{HostFacts, SettingChange};
+use crate::config::{Conflict, Key, Mistake, NotUnderstood, Syntax, Values};
+use crate::evidence::hosts::{HostFacts, RejectedSettings, SettingChange};
 use crate::evidence::secret_values;
 use crate::plan::host_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
-use crate::plan::start_obstacles::{Occasion, Start};
+use crate::plan::start_obstacles::{Occasion, Start, program};
 use crate::topology::SettingsPolicy;
 
 /// Together with `initial-cluster`, each of these makes etcd exit: "multiple discovery or bootstrap flags are
@@ -135,21 +135,41 @@ pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// The probe with `etcd --version` validates each value separately. The heartbeat and the election timeout are
-/// often tuned, and etcd also requires that they fit each other.
-pub(super) fn timers_fit(start: &Start<'_>) -> Vec<Finding> {
-    let get =
-        |name, default| start.get(name).map_or(Some(default), |value| value.parse::<u64>().ok());
-    let timers = get("ETCD_HEARTBEAT_INTERVAL", 100).zip(get("ETCD_ELECTION_TIMEOUT", 1000));
-    let unfit = timers
-        .filter(|(heartbeat, election)| !(heartbeat.saturating_mul(5)..=50_000).contains(election));
-    let Some((heartbeat, election)) = unfit else { return Vec::new() };
-    start
-        .refusal(format!(
-            "etcd rejects an election timeout of {election} ms with a heartbeat of {heartbeat} ms"
-        ))
-        .help("make `ETCD_ELECTION_TIMEOUT` at least 5 times the heartbeat, and at most 50000")
-        .into()
+/// Behind a wrapper, a setting that looks absent may be there. The running etcd proves its own settings.
+pub(super) fn fit_each_other(start: &Start<'_>) -> Vec<Finding> {
+    let version = program::next_version(start);
+    let accepted = proven(start).map(|running| Conflict::all(running, version)).unwrap_or_default();
+    let is_complete = start.facts.settings().is_some();
+    Conflict::all(start.values, version)
+        .into_iter()
+        .filter(|conflict| {
+            (is_complete || conflict.assumed.is_none()) && !accepted.contains(conflict)
+        })
+        .map(|Conflict { mistake, .. }| start.refusal(mistake.problem).help(mistake.remedy))
+        .collect()
+}
+
+/// Reports etcd's own verdict, if it is about this start and no other check names the mistake more exactly.
+pub(super) fn pass_validation(start: &Start<'_>) -> Vec<Finding> {
+    let Some(rejected) = &start.facts.readiness.rejected_settings else { return Vec::new() };
+    let was_tried = |values| RejectedSettings::to_try(values).as_ref() == Some(&rejected.tried);
+    let is_certain = was_tried(start.values)
+        && !proven(start).is_some_and(was_tried)
+        && !start.awaits_install
+        && program::next_version(start) == start.facts.readiness.version;
+    let others = [
+        have_valid_values,
+        fit_each_other,
+        program::accepts_flags,
+        program::has_no_removed_settings,
+    ];
+    let is_named = others
+        .iter()
+        .flat_map(|check| check(start))
+        .any(|found| found.severity > Severity::Warning);
+    Vec::from_iter(
+        (is_certain && !is_named).then(|| rejected.refusal(start.host(), &start.job.member)),
+    )
 }
 
 /// Refuses a stored `force-new-cluster`: with it, etcd drops all other members and continues alone.

@@ -6,7 +6,8 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::{
-    Certificate, FileState, HostFacts, KeyPair, Reach, Readiness, Supervisor, image_version,
+    Certificate, FileState, HostFacts, KeyPair, Reach, Readiness, RunningEtcd, Supervisor,
+    image_version,
 };
 use crate::evidence::secret_values;
 use crate::machines::script::guard_variables;
@@ -16,6 +17,7 @@ use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::session::{Answer, question};
 use crate::machines::ssh::probe::target::Target;
 use crate::machines::ssh::probe::{boot, key_pair, parse};
+use crate::machines::trial_start;
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 use crate::storage::first_index;
 
@@ -26,6 +28,7 @@ enum Topic {
     Space,
     FileSystems,
     Version,
+    TrialStart,
     Images,
     Validation,
     Reach,
@@ -106,6 +109,7 @@ impl Inventory<'_> {
             version: installed(version, values.get(&Key::IMAGE).filter(|_| tried_image.is_none())),
             tried_image: tried_image.cloned(),
             rejection: version.0.lines().find(|line| is_rejection(line)).map(str::to_owned),
+            rejected_settings: trial_start::rejection(&answer(Topic::TrialStart).0, &values),
             images: listed(answer(Topic::Images), &values),
             helper_architecture: answer(Topic::Architecture).0.lines().next().map(str::to_owned),
             lacks_etcdutl: answer(Topic::Restorer).get("missing").is_some(),
@@ -154,35 +158,47 @@ impl Inventory<'_> {
         let of_program = |program: Option<String>| {
             Some(question("version", [program?].into_iter().chain(flags(facts, wanted)?)))
         };
-        let (version, images) = match (own.and_then(Installation::contained), &facts.supervisor) {
-            (Some(container), _) => {
-                let image = container.image(&self.session, facts, name.as_deref()).await?;
-                if let Some(image) = &image {
-                    image.judge_entry_point(facts);
-                    image.add_defaults(&mut facts.supervisor);
+        let binary_of = |process: &RunningEtcd| format!("/proc/{}/exe", process.pid);
+        let (version, images, program) =
+            match (own.and_then(Installation::contained), &facts.supervisor) {
+                (Some(container), _) => {
+                    let image = container.image(&self.session, facts, name.as_deref()).await?;
+                    if let Some(image) = &image {
+                        image.judge_entry_point(facts);
+                        image.add_defaults(&mut facts.supervisor);
+                    }
+                    let arguments = [container.facts.engine.to_string()]
+                        .into_iter()
+                        .chain(name.filter(|_| image.is_some()));
+                    let images =
+                        container.facts.is_engine_up.then(|| question("engine_images", arguments));
+                    let process =
+                        image.as_ref().and_then(|image| container.process_of(image, facts));
+                    (
+                        image
+                            .zip(flags(facts, wanted))
+                            .map(|(image, flags)| container.version(&image, facts, flags)),
+                        images,
+                        process.map(binary_of),
+                    )
                 }
-                let arguments = [container.facts.engine.to_string()]
-                    .into_iter()
-                    .chain(name.filter(|_| image.is_some()));
-                let images =
-                    container.facts.is_engine_up.then(|| question("engine_images", arguments));
-                (
-                    image
-                        .zip(flags(facts, wanted))
-                        .map(|(image, flags)| container.version(&image, facts, flags)),
-                    images,
-                )
-            }
-            (None, Supervisor::Kubelet(_)) => {
-                let program =
-                    facts.process.as_ref().map(|process| format!("/proc/{}/exe", process.pid));
-                (of_program(program), Some(question("images", name)))
-            }
-            (None, supervisor) => {
-                (of_program(supervisor.plain_unit().and_then(|unit| unit.program.clone())), None)
-            }
-        };
-        Ok(applicable([(Topic::Version, version), (Topic::Images, images)]))
+                (None, Supervisor::Kubelet(_)) => {
+                    let program = facts.process.as_ref().map(binary_of);
+                    (of_program(program.clone()), Some(question("images", name)), program)
+                }
+                (None, supervisor) => {
+                    let program = supervisor.plain_unit().and_then(|unit| unit.program.clone());
+                    (of_program(program.clone()), None, program)
+                }
+            };
+        let trial = program
+            .filter(|_| facts.stored.is_some())
+            .and_then(|program| trial_start::command(&program, &wanted.effective(facts)));
+        Ok(applicable([
+            (Topic::Version, version),
+            (Topic::TrialStart, trial),
+            (Topic::Images, images),
+        ]))
     }
 }
 

@@ -6,7 +6,7 @@ use super::Contained;
 use super::engines::text;
 use crate::base::finding::Finding;
 use crate::config::{Key, NotUnderstood, is_etcd};
-use crate::evidence::hosts::{HostFacts, Standalone, Supervisor, Unit, Unsupported};
+use crate::evidence::hosts::{HostFacts, RunningEtcd, Standalone, Supervisor, Unit, Unsupported};
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::session::{Session, question};
 
@@ -58,11 +58,22 @@ impl Contained {
         facts: &HostFacts,
         flags: Vec<String>,
     ) -> String {
-        let is_current = self.existing.iter().all(|existing| existing.image_id == image.id);
-        let process = facts.process.as_ref().filter(|process| is_current && process.is_supervised);
-        let pid = process.map(|process| process.pid.to_string()).unwrap_or_default();
+        let pid = self
+            .process_of(image, facts)
+            .map(|process| process.pid.to_string())
+            .unwrap_or_default();
         let first = [self.spec.engine.to_string(), image.id.clone(), image.program.clone(), pid];
         question("version_in_image", first.into_iter().chain(flags))
+    }
+
+    /// The running etcd, if it is the one in this image.
+    pub(in crate::machines::ssh::probe) fn process_of<'a>(
+        &self,
+        image: &Image,
+        facts: &'a HostFacts,
+    ) -> Option<&'a RunningEtcd> {
+        let is_current = self.existing.iter().all(|existing| existing.image_id == image.id);
+        facts.process.as_ref().filter(|process| is_current && process.is_supervised)
     }
 }
 
