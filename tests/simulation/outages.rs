@@ -268,3 +268,20 @@ fn a_refusal_does_not_blame_the_outage_that_its_own_plan_would_cause() {
     let story = "cluster m1 m2/learner m3\nfile m1 m2/learner m3@13/copy m6\napply --allow-outage --restart all";
     assert!(!ends(story, Exit::Refused, "E0316").last.unwrap().1.mentions("has no quorum"));
 }
+
+#[test]
+fn no_kind_of_plan_starts_a_member_with_timers_that_do_not_fit() {
+    for (before, command) in [
+        ("status", "apply --restart all"),
+        ("crash 2\ncrash 3", "apply --restart all"),
+        ("crash 2\ncrash 3", "recover"),
+        ("backup", "recover --backup --allow-outage"),
+        ("erase", "apply --bootstrap"),
+    ] {
+        ends(
+            &format!("cluster m1 m2 m3\n{before}\nfile m1 m2 m3 heartbeat=500\n{command}"),
+            Exit::Refused,
+            "E0528",
+        );
+    }
+}
