@@ -34,7 +34,6 @@ pub(super) enum Part {
     StopUnit,
     Boot,
     // Only over ssh.
-    ExtendPath,
     OtherStartersOverSsh,
     WriteSettingsOverSsh,
     StopPod,
@@ -62,7 +61,7 @@ pub(super) enum Part {
     FindDataDirAndUnit,
 }
 
-pub(super) const PROBE: [Part; 15] = [
+pub(super) const PROBE: [Part; 14] = [
     Part::Engine,
     Part::StopPod,
     Part::StopContainer,
@@ -70,7 +69,6 @@ pub(super) const PROBE: [Part; 15] = [
     Part::ProbeDisks,
     Part::ProbeLastStart,
     Part::Boot,
-    Part::ExtendPath,
     Part::MemberData,
     Part::Systemd,
     Part::Supervisor,
@@ -115,7 +113,6 @@ impl Recipe {
     pub(super) fn over_ssh(job: &Job, host: &Host) -> Self {
         let (mut recipe, role) = Self::for_job(job, file!("start/main_over_ssh"));
         let parts = &mut recipe.parts;
-        parts.push(Part::ExtendPath);
         match role {
             SupervisorUse::Starts => {
                 parts.extend([Part::CheckData, Part::WriteSettingsOverSsh, Part::RetryAndReport]);
@@ -159,8 +156,7 @@ impl Recipe {
     }
 
     pub(super) fn reboot_over_ssh() -> Self {
-        let parts =
-            vec![Part::MemberData, Part::LockHost, Part::CheckData, Part::Boot, Part::ExtendPath];
+        let parts = vec![Part::MemberData, Part::LockHost, Part::CheckData, Part::Boot];
         Self { verb: "reboot the host of", main: file!("reboot/main_over_ssh"), parts }
     }
 
@@ -291,7 +287,6 @@ impl Part {
             Self::Supervisor => file!("stop/supervisor"),
             Self::StopUnit => file!("stop/systemd_unit"),
             Self::Boot => file!("reboot/boot"),
-            Self::ExtendPath => file!("common/extend_path"),
             Self::OtherStartersOverSsh => file!("stop/other_starters_over_ssh"),
             Self::WriteSettingsOverSsh => file!("start/write_settings_over_ssh"),
             Self::StopPod => file!("stop/static_pod"),

@@ -22,9 +22,9 @@ use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::time::{sleep, timeout};
 
 /// What the root shell runs first. The words that it prints are not in it, so that a message which quotes the command
-/// is not taken for them.
+/// is not taken for them. If `sh` is bash, an exported `TMOUT` would cut every `read` short.
 pub(super) const FIRST_COMMAND: &str =
-    r#"umask 022; echo; echo "etcdplan runs as $(id -u)"; exec sh -s"#;
+    r#"unset TMOUT; umask 022; echo; echo "etcdplan runs as $(id -u)"; exec sh -s"#;
 
 const GREETING: &[u8] = b"etcdplan runs as 0\n";
 
@@ -221,5 +221,19 @@ pub(super) fn end_if_it_asks(ssh: &Child) -> impl Future<Output = Broken> + use<
         // A group that is gone already needs no signal.
         let _ = kill_process_group(group, Signal::KILL);
         Broken::Asks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn no_script_inherits_a_timeout_for_its_reads() {
+        let mut login = Command::new("sh");
+        login.args(["-c", FIRST_COMMAND]).env("TMOUT", "900");
+        let mut shell = Shell::spawn(&mut login).unwrap();
+        shell.begin("echo ${TMOUT-none}", Duration::MAX).await.unwrap();
+        assert_eq!(shell.line(Duration::MAX).await.unwrap().unwrap(), "none");
     }
 }

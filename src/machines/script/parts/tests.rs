@@ -87,3 +87,15 @@ fn the_probe_returns_the_certificates_and_no_key() {
         format!("readable\n{certificate}{certificate}0\n")
     );
 }
+
+#[test]
+fn every_script_drops_the_timeout_and_extends_the_path_of_sudo() {
+    for (first, left) in [("", ""), ("readonly TMOUT", "900")] {
+        let script = format!("{first}\n{}\necho \"${{TMOUT-}}:$PATH\"", Part::MemberData.text());
+        let mut shell = Command::new("bash");
+        shell.args(["--posix", "-c", &script]).env("TMOUT", "900").env("PATH", "/bin");
+        let printed = String::from_utf8(shell.output().unwrap().stdout).unwrap();
+        assert!(printed.starts_with(&format!("{left}:/bin:")), "{printed}");
+        assert!(printed.contains(":/usr/local/bin:"), "{printed}");
+    }
+}

@@ -3,6 +3,10 @@ set -eu
 umask 022
 cd /
 export LC_ALL=C
+# bash gives up a `read` after TMOUT seconds. In a shell that this is pasted into, the variable may be read-only.
+command unset TMOUT 2>/dev/null || true
+# sudo's own PATH may lack the folders that installers use.
+PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin:/opt/bin
 
 # fail WHAT-IS-WRONG HOW-TO-FIX-IT
 fail() {

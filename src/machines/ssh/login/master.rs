@@ -20,8 +20,8 @@ use crate::machines::ssh::shell::{Broken, SSH_FAILED, end_if_it_asks, last_lines
 use crate::machines::subprocess::{self, Pipe, without_password};
 
 /// Runs its arguments. When its input ends, as it does even if etcdplan is killed, it deletes the folder `$0` and ends
-/// its process group.
-const UNTIL_INPUT_ENDS: &str = r#"exec 3<&0
+/// its process group. If `sh` is bash, an exported `TMOUT` would end that wait early.
+const UNTIL_INPUT_ENDS: &str = r#"unset TMOUT; exec 3<&0
 { trap '' HUP; read -r _ <&3; rm -rf -- "$0"; kill -s KILL 0; } &
 exec "$@" </dev/null 3<&-"#;
 
@@ -227,6 +227,16 @@ fn reason(log: &[String]) -> Option<NotForwarded> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn the_wait_for_the_end_has_no_timeout() {
+        let (folder, mut shell) = (private_folder().unwrap(), Command::new("bash"));
+        shell.args(["-c", UNTIL_INPUT_ENDS]).arg(folder.path());
+        shell.args(["sh", "-c", r#"[ -z "$TMOUT" ]"#]).env("TMOUT", "900");
+        let mut shell = shell.stdin(Stdio::piped()).process_group(0).spawn().unwrap();
+        let _input = shell.stdin.take();
+        assert!(shell.wait().await.unwrap().success());
+    }
 
     #[test]
     fn a_reason_counts_only_if_the_log_has_no_other() {
