@@ -99,3 +99,14 @@ fn every_script_drops_the_timeout_and_extends_the_path_of_sudo() {
         assert!(printed.contains(":/usr/local/bin:"), "{printed}");
     }
 }
+
+/// That of uutils denies what only a supplementary group allows.
+#[test]
+fn the_program_test_does_not_judge_what_etcd_may_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = probe_functions()
+        + r#"cd "$0"; echo 'exit 1' >test; chmod +x test
+as_etcd() { env PATH="$0:$PATH" "$@"; }; readable test"#;
+    let output = Command::new("sh").args(["-c", &script]).arg(folder.path()).output().unwrap();
+    assert_eq!(output.stdout, b"readable\n");
+}

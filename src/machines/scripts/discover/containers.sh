@@ -127,9 +127,10 @@ quadlet_check() {
 # a file that is private to another user counts as unreadable.
 container_account() {
   user=root container_user=$1
-  as_etcd() {
-    [ "$1 $2" != 'test -r' ] || [ -z "$(find -L "$3" -maxdepth 0 ! -uid "$container_user" ! -perm /044)" ] || return 1
-    "$@"
+  as_etcd() { "$@"; }
+  etcd_may() {
+    [ "$1" != -r ] || [ -z "$(find -L "$2" -maxdepth 0 ! -uid "$container_user" ! -perm /044)" ] || return 1
+    test "$@"
   }
 }
 

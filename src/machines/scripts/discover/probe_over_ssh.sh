@@ -134,6 +134,11 @@ account() {
   as_etcd true || { echo unusable && as_etcd() { "$@"; }; }
 }
 
+# Takes the arguments of `test`. The shell's own asks the kernel, while that of uutils overlooks groups and ACLs.
+etcd_may() {
+  as_etcd sh -c 'test "$@"' sh "$@"
+}
+
 # dynamic_account USER GROUP [GROUP...]: the same for DynamicUser=. systemd takes a user that exists, and else makes
 # one up. It gives that user the data, so `space` need not check the owner.
 dynamic_account() {
@@ -165,16 +170,16 @@ space() {
   find -L "$1/member" ${2:+"$2"} -name lost+found -prune -o ! -user "$user" ! -name 'supervisor-*' -printf 'foreign %p\n' -quit \
     -o \( -type d ! -perm -700 -o -name db ! -perm -600 -o -name '*.wal' ! -perm -600 \) -printf 'mode %p\n' -quit
   # etcd also writes a file into the data directory itself.
-  if [ ! -e "$1/member" ] || [ ! -w "$1" ] || ! as_etcd test -w "$1" -a -x "$1"; then
+  if [ ! -e "$1/member" ] || [ ! -w "$1" ] || ! etcd_may -w "$1" -a -x "$1"; then
     folder=$(existing "$(dirname "$1")") closed=
-    until [ "$folder" = / ] || [ "$folder" = . ] || as_etcd test -x "$folder"; do closed=$folder folder=$(dirname "$folder"); done
+    until [ "$folder" = / ] || [ "$folder" = . ] || etcd_may -x "$folder"; do closed=$folder folder=$(dirname "$folder"); done
     [ -z "$closed" ] || printf 'closed %s\n' "$closed"
     [ ! -e "$1/member" ] || [ ! -w "$1" ] ||
       find -L "$1" -maxdepth 0 ! -user "$user" -printf 'foreign %p\n' -o ! -perm -700 -printf 'mode %p\n'
   fi
   [ -n "$2" ] && [ ! -e "$1/member" ] || return 0
   folder=$(dirname "$2")
-  [ ! -e "$folder" ] || [ "$folder" = "$1" ] || as_etcd test -w "$folder" || printf 'closed %s\n' "$folder"
+  [ ! -e "$folder" ] || [ "$folder" = "$1" ] || etcd_may -w "$folder" || printf 'closed %s\n' "$folder"
 }
 
 existing() {
@@ -187,7 +192,7 @@ existing() {
 readable() {
   if [ ! -e "$1" ]; then
     echo missing
-  elif [ $# = 1 ] && ! as_etcd test -r "$1"; then
+  elif [ $# = 1 ] && ! etcd_may -r "$1"; then
     echo unreadable
   elif [ ! -s "$1" ]; then
     echo empty
