@@ -11,6 +11,7 @@ mod facts;
 mod last_start;
 mod own_writes;
 mod readiness;
+mod selinux;
 mod stored_members;
 mod supervisor;
 mod tls_files;
@@ -36,6 +37,7 @@ pub(crate) use last_start::{LastStart, OpenFiles, RunState};
 pub(crate) use readiness::{
     FileState, KeyPair, Listener, Reach, Readiness, RejectedSettings, image_version,
 };
+pub(crate) use selinux::{Denial, FileAccess, Selinux};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
 pub(crate) use tls_files::{CertificateFile, TlsFiles};

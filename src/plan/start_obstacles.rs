@@ -12,6 +12,7 @@ mod disks;
 mod network;
 mod peer_certificates;
 mod program;
+mod selinux;
 mod settings;
 mod supervisor;
 
@@ -110,6 +111,7 @@ const INSTALLATION: &[Check] = &[
     (Cause::MissingData, data::belongs_to_member),
     (Cause::Rights, data::is_accessible),
     (Cause::Rights, data::is_writable_for_unit),
+    (Cause::Rights, selinux::allows_the_start),
     (Cause::Program, program::image_is_present),
     (Cause::Settings, program::accepts_flags),
     (Cause::Settings, program::has_no_removed_settings),
@@ -207,6 +209,7 @@ fn warn_about_skipped_checks(start: &Start<'_>) -> Vec<Finding> {
     let mut gaps = program::gaps(start);
     gaps.extend(certificates::gaps(start));
     gaps.extend(network::gaps(start));
+    gaps.extend(selinux::gap(start));
     if start.job.is_new() && start.peers.is_empty() {
         gaps.push("version, free space and settings: no existing member's host was available for comparison".into());
     } else if start.job.is_new() && start.facts.readiness.free_kib.is_none() {

@@ -5,6 +5,7 @@ mod exec;
 mod force_new_cluster;
 mod preflight;
 mod scripts;
+mod selinux;
 mod supervisor;
 mod text;
 

@@ -12,6 +12,7 @@ use crate::base::version::Version;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::Certificate;
 use crate::evidence::hosts::disks::FileSystem;
+use crate::evidence::hosts::selinux::Selinux;
 use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
 
 /// What was found for the settings that etcd will start with. An absent value is unknown.
@@ -81,6 +82,9 @@ pub(crate) struct Readiness {
     /// The parent folder of the data or the WAL, if it does not exist.
     #[serde(skip_serializing_if = "is_default")]
     pub missing_folder: Option<String>,
+    /// What SELinux would deny to the unit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub selinux: Selinux,
     /// The files that etcd reads, by their paths on the host.
     pub files: BTreeMap<String, FileState>,
     /// Each certificate that could be compared with its key.

@@ -33,6 +33,7 @@ pub(super) enum Part {
     Supervisor,
     StopUnit,
     Boot,
+    Selinux,
     // Only over ssh.
     OtherStartersOverSsh,
     WriteSettingsOverSsh,
@@ -61,12 +62,13 @@ pub(super) enum Part {
     FindDataDirAndUnit,
 }
 
-pub(super) const PROBE: [Part; 14] = [
+pub(super) const PROBE: [Part; 15] = [
     Part::Engine,
     Part::StopPod,
     Part::StopContainer,
     Part::ProbeContainers,
     Part::ProbeDisks,
+    Part::Selinux,
     Part::ProbeLastStart,
     Part::Boot,
     Part::MemberData,
@@ -148,6 +150,7 @@ impl Recipe {
             Part::Boot,
             Part::UnitSettings,
             Part::PodManifests,
+            Part::Selinux,
             Part::CheckEtcdVersion,
             Part::CheckForceNewCluster,
             Part::FindDataDirAndUnit,
@@ -189,6 +192,7 @@ impl Recipe {
             Part::Systemd,
             Part::UnitSettings,
             Part::PodManifests,
+            Part::Selinux,
             Part::CheckEtcdVersion,
             Part::CheckForceNewCluster,
             Part::ReportProblems,
@@ -247,6 +251,7 @@ impl Recipe {
                 Part::StartUnit,
                 Part::StartProcess,
                 Part::WriteSettingsByHand,
+                Part::Selinux,
                 Part::CheckEtcdVersion,
                 Part::CheckForceNewCluster,
             ],
@@ -277,7 +282,7 @@ impl Part {
 
     const fn text(self) -> &'static str {
         match self {
-            Self::MemberData => file!("common/member_data"),
+            Self::MemberData => concat!(file!("common/member_data"), "\n", file!("common/labels")),
             Self::LockHost => file!("common/lock_host"),
             Self::Systemd => file!("common/systemd"),
             Self::CheckData => file!("start/check_data"),
@@ -287,6 +292,7 @@ impl Part {
             Self::Supervisor => file!("stop/supervisor"),
             Self::StopUnit => file!("stop/systemd_unit"),
             Self::Boot => file!("reboot/boot"),
+            Self::Selinux => file!("discover/selinux"),
             Self::OtherStartersOverSsh => file!("stop/other_starters_over_ssh"),
             Self::WriteSettingsOverSsh => file!("start/write_settings_over_ssh"),
             Self::StopPod => file!("stop/static_pod"),

@@ -23,6 +23,7 @@ mod last_start;
 mod parse;
 mod readiness;
 mod recovery_questions;
+mod selinux;
 mod session;
 mod settings_files;
 mod target;

@@ -62,7 +62,10 @@ impl Upload {
         let cannot = || Finding::error("E0488", format!("cannot write `{to}` on `{host}`"));
         let unreadable = |error: io::Error| cannot().detail(error);
         let mut file = tokio::fs::File::open(path).await.map_err(unreadable)?.take(*size);
-        let script = include_str!("../scripts/upload/receive_file.sh");
+        let script = concat!(
+            include_str!("../scripts/common/labels.sh"),
+            include_str!("../scripts/upload/receive_file.sh")
+        );
         let script =
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));
         let mut call = ssh.start(host, &script, UNLIMITED, cannot()).await?;

@@ -8,8 +8,8 @@ use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health};
 use crate::config::{Key, NotUnderstood};
 use crate::evidence::hosts::{
-    Certificate, DataState, FileState, HostFacts, KeyPair, Listener, Owner, Reach,
-    RejectedSettings, Starter, Supervisor, Unit,
+    Certificate, DataState, Denial, FileAccess, FileState, HostFacts, KeyPair, Listener, Owner,
+    Reach, RejectedSettings, Starter, Supervisor, Unit,
 };
 use crate::plan::make::make;
 use crate::plan::request::{Request, Task};
@@ -137,6 +137,26 @@ fn a_certificate_is_compared_with_its_key() {
     assert!(bed.findings().starts_with("E0512") && bed.findings().contains("is not the key of"));
     bed.host(3).readiness.key_pairs[0].matches = true;
     assert_eq!(bed.findings(), "");
+}
+
+#[test]
+fn what_selinux_would_deny_is_refused() {
+    let (mut bed, path) = (Bed::restart(), "/opt/my etcd");
+    bed.host(3).readiness.selinux.denials.push(Denial {
+        access: FileAccess::Run,
+        path: path.into(),
+        label: "user_tmp_t".into(),
+        domain: "init_t".into(),
+        mislabelled: Some(path.into()),
+    });
+    assert!(bed.findings().starts_with("E0512"));
+    bed.assert_finds("`sudo restorecon -RF '/opt/my etcd'`");
+    bed.host(3).readiness.selinux.denials[0].mislabelled = None;
+    bed.assert_finds("give that path the label");
+    bed.host(3).readiness.selinux.denials.clear();
+    assert_eq!(bed.findings(), "");
+    bed.host(3).readiness.selinux.is_incomplete = true;
+    assert!(bed.findings().starts_with("W0514"));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 # One script at a time: an earlier one may still be running after its connection was lost.
 lock_host() {
   place=$(dirname "$DATA_DIR")
-  mkdir -p "$place"
+  labelled mkdir -p "$place"
   exec 9<"$place"
   flock 9
   # Without these, the checks would find no data and no process, and pass.

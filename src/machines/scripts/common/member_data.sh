@@ -58,7 +58,7 @@ data() {
 # later run would take a folder that was left to root for the operator's.
 make_log_parent() {
   [ -z "$WAL_DIR" ] || [ -e "$(dirname "$WAL_DIR")" ] ||
-    install -d -m 755 -o "$(stat -L -c %u "$DATA_DIR")" -g "$(stat -L -c %g "$DATA_DIR")" "$(dirname "$WAL_DIR")"
+    labelled install -d -m 755 -o "$(stat -L -c %u "$DATA_DIR")" -g "$(stat -L -c %g "$DATA_DIR")" "$(dirname "$WAL_DIR")"
 }
 
 is_data_dir() {

@@ -7,7 +7,7 @@ there() {
 # copy FROM TO, verified by checksums
 copy() {
   sums="find . -type f -exec sha256sum {} + | sort"
-  mkdir -p "$2"
+  labelled mkdir -p "$2"
   there "tar -C $1 -cf - ." | tar -C "$2" -xpf -
   copied=$(cd "$2" && eval "$sums")
   [ -n "$copied" ] || fail "cannot verify the copy of $1" \

@@ -68,7 +68,8 @@ list_copy() {
   use .partial
   is_unused
   # A pod may run as any user, who then has its directory.
-  [ -z "$OWNER" ] && [ -e "$DATA_DIR" ] || install -d -m 700 -o "${OWNER:-root}" -g "$(id -g "${OWNER:-root}")" "$DATA_DIR"
+  [ -z "$OWNER" ] && [ -e "$DATA_DIR" ] ||
+    labelled install -d -m 700 -o "${OWNER:-root}" -g "$(id -g "${OWNER:-root}")" "$DATA_DIR"
   make_log_parent
   can_be_moved
   list
@@ -158,7 +159,7 @@ END
     case $what in
     remove) rm -f "$file" ;;
     resize)
-      mkdir -p "${file%/*}"
+      labelled mkdir -p "${file%/*}"
       truncate -s "$how" "$file"
       # etcd reserves the room for its log, so that a full disk tears no entry.
       case $name in *.wal) fallocate -l "$how" "$file" 2>/dev/null || true ;; esac
@@ -191,6 +192,7 @@ put_in_place() {
     ;;
   esac
   chown -R --reference="$DATA_DIR" "$folder" "$log_folder"
+  [ -z "$WAL_DIR" ] || label_as "$WAL_DIR" dir "$log_folder"
   [ ! -e "$WAL_DIR" ] || rmdir "$WAL_DIR" 2>/dev/null || mv -T --backup=numbered "$WAL_DIR" "$WAL_DIR.old"
   [ ! -e "$DATA_DIR/member" ] || mv -T --backup=numbered "$DATA_DIR/member" "$DATA_DIR/member.old"
   mv -T "$folder" "$DATA_DIR/member"

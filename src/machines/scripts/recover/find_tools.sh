@@ -70,12 +70,12 @@ unpack() {
   if [ -n "$3" ]; then
     sh -c "$copy" sh "/proc/$3/root" "$1"
     # Without the image, a run that continues has no other source.
-    [ -n "$images" ] || { mkdir -p "$kept" && cp "$1"/etcd "$1"/etcd?tl "$kept" && sync "$kept"/*; }
+    [ -n "$images" ] || { labelled mkdir -p "$kept" && cp "$1"/etcd "$1"/etcd?tl "$kept" && sync "$kept"/*; }
   elif [ -z "$images" ]; then
     cp "$kept"/* "$1"
   fi
   [ ! -e "$1/etcd" ] && [ -n "$2" ] || return 0
-  mkdir -p "$1/image"
+  labelled mkdir -p "$1/image"
   for snapshotter in overlayfs $(ctr plugins ls | awk '/snapshotter/ && $NF == "ok" { print $2 }'); do
     # The mount has a namespace of its own, so it cannot outlast this.
     # shellcheck disable=SC2016 # as above

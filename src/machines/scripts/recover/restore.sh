@@ -27,7 +27,7 @@ export ETCDCTL_API=3
 work=$DATA_DIR/restored
 new=$work/new
 rm -rf "$work"
-mkdir -p "$work"
+labelled mkdir -p "$work"
 
 if [ -n "$BROUGHT" ]; then
   # Its digest was checked when it arrived.
@@ -50,7 +50,7 @@ fi
 "$tool" snapshot restore "$@" --name "$NAME" --data-dir "$new" --initial-cluster-token "$TOKEN" \
   --initial-cluster "$NAME=$(echo "$PEER_URLS" | sed "s/,/,$NAME=/g")" --initial-advertise-peer-urls "$PEER_URLS" >&2
 
-[ -z "$OWNER" ] || install -d -m 700 -o "$OWNER" -g "$(id -g "$OWNER")" "$DATA_DIR"
+[ -z "$OWNER" ] || labelled install -d -m 700 -o "$OWNER" -g "$(id -g "$OWNER")" "$DATA_DIR"
 chown -R --reference="$DATA_DIR" "$new"
 if [ -n "$WAL_DIR" ]; then
   make_log_parent

@@ -15,7 +15,7 @@ else
   keep_down
   # Move the log first: if this is interrupted, what remains does not count as any member's data.
   [ ! -e "$WAL_DIR" ] || mv -T "$WAL_DIR" "${WAL_DIR%/}.$SUFFIX"
-  mkdir -p "$DATA_DIR/member"
+  labelled mkdir -p "$DATA_DIR/member"
   mv -T "$DATA_DIR/member" "$aside"
 fi
 echo "the data of $MEMBER is kept in $aside${WAL_DIR:+ and ${WAL_DIR%/}.$SUFFIX}"

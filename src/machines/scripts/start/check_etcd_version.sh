@@ -3,6 +3,7 @@
 program_fits() {
   program=$ETCD
   [ "$UNIT" = none ] || program=$(property ExecStart | sed -n 's/^{ path=\([^ ]*\/etcd\) .*/\1/p')
+  [ "$UNIT" = none ] || ! is_enforcing || selinux_allows_start
   [ -n "$VERSION" ] && [ -n "$program" ] || return 0
   # A unit's script may start a container with the member's name and data.
   [ "$UNIT" = none ] || [ "$(head -c 2 "$program" 2>/dev/null)" != '#!' ] || return 0
@@ -20,4 +21,9 @@ program_fits() {
       ;;
     esac
   done
+}
+
+selinux_allows_start() {
+  denied=$(denials "$UNIT" "$program" "$DATA_DIR" "$WAL_DIR" | sed -n 's/^path //p')
+  [ -z "$denied" ] || fail "SELinux does not let $UNIT use $denied" "correct its label: see etcdplan explain E0512"
 }

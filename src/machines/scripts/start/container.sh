@@ -21,7 +21,7 @@ start_container() {
 
 # With root as its user, the owner does not matter.
 give_data_to_container() {
-  [ -e "$DATA_DIR" ] || install -d -m 700 "$DATA_DIR"
+  [ -e "$DATA_DIR" ] || labelled install -d -m 700 "$DATA_DIR"
   [ -z "$CONTAINER_USER" ] || [ -n "$before" ] || ! owner=$(numeric "${CONTAINER_USER%%:*}") ||
     for folder in "$DATA_DIR" ${WAL_DIR:+"$WAL_DIR"}; do
       [ ! -e "$folder" ] || chown -R --from=root "$owner" "$folder/"
@@ -38,7 +38,7 @@ enable_quadlet() {
   systemctl unmask --quiet "$UNIT"
   systemctl daemon-reload
   property WantedBy,RequiredBy | grep -q '\.target' && return
-  mkdir -p /etc/systemd/system/multi-user.target.wants
+  labelled mkdir -p /etc/systemd/system/multi-user.target.wants
   ln -sf "/run/systemd/generator/$UNIT" /etc/systemd/system/multi-user.target.wants
 }
 

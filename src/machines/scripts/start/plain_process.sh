@@ -1,6 +1,6 @@
 start_process() {
   [ ! -e "$DATA_DIR" ] || [ -z "$(processes)" ] || return 0
-  install -d -m 700 "$DATA_DIR"
+  labelled install -d -m 700 "$DATA_DIR"
   cd "$DATA_DIR/.."
   : >>etcd.log
   begin=$(wc -c <etcd.log)

@@ -1,7 +1,7 @@
 # The kubelet replaces the pod of a changed manifest, and starts a process again that has ended.
 start_pod() {
   [ -z "$before" ] || [ "$HOW" = restart ] || return 0
-  [ -e "$DATA_DIR" ] || install -d -m 700 "$DATA_DIR"
+  [ -e "$DATA_DIR" ] || labelled install -d -m 700 "$DATA_DIR"
   since=$(date +%s)
   if [ ! -e "$MANIFEST" ]; then
     put_back

@@ -41,7 +41,7 @@ request_start() {
 
 enable_unit() {
   # A new member is ready only when it has caught up, and systemd would kill it after 90 seconds.
-  mkdir -p "/run/systemd/system/$UNIT.d"
+  labelled mkdir -p "/run/systemd/system/$UNIT.d"
   printf '[Service]\nTimeoutStartSec=0\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
   case $(systemctl is-enabled "$UNIT" 2>&1 || true) in
   enabled | static | generated | transient) ;;
@@ -58,7 +58,7 @@ give_data_to_unit() {
   # A dynamic user exists only while its unit runs, unless the host has one of that name.
   [ "$is_dynamic" != yes ] || is_static passwd "$owner" || owner=
   group=$(id -g "${owner:-root}")
-  [ -e "$DATA_DIR/member" ] || install -d -m 700 -o "${owner:-root}" -g "$group" "$DATA_DIR"
+  [ -e "$DATA_DIR/member" ] || labelled install -d -m 700 -o "${owner:-root}" -g "$group" "$DATA_DIR"
   make_log_parent
   [ "$is_dynamic" = yes ] && [ -z "$(processes)" ] || return 0
   # Restored and moved data may still be root's. systemd gives a state directory to the user with all that is in it,

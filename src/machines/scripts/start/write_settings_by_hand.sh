@@ -58,7 +58,8 @@ write_settings() {
   file=$(property EnvironmentFiles | sed -n 's/ (ignore_errors=.*//p' | tail -n 1)
   if [ -z "$file" ]; then
     file=/etc/default/${UNIT%.service}
-    mkdir -p "/etc/systemd/system/$UNIT.d" "${file%/*}"
+    labelled mkdir -p "/etc/systemd/system/$UNIT.d"
+    labelled mkdir -p "${file%/*}"
     printf '[Service]\nEnvironmentFile=-%s\n' "$file" >"/etc/systemd/system/$UNIT.d/settings.conf"
     systemctl daemon-reload
   fi
@@ -66,8 +67,8 @@ write_settings() {
 $missing" "add them to one of $file" ;; esac
   file=$(readlink -m "$file")
   [ -e "$file" ] || install -m 600 /dev/null "$file"
-  cp -p "$file" "$file.old"
-  cp -p "$file" "$file.new"
+  cp -a "$file" "$file.old"
+  cp -a "$file" "$file.new"
   echo "$missing" | awk -F = '
     FNR == NR { lines[$1] = $0; order[++count] = $1; next }
     goes_on { goes_on = /\\$/; next }

@@ -19,13 +19,14 @@ write_file() {
   file=$(readlink -m "$1")
   folder=$(dirname "$file")
   hidden=$folder/.$(basename "$file" | sed 's/^\.//')
-  mkdir -p "$folder"
+  labelled mkdir -p "$folder"
   rm -f "$hidden.new"
   if [ -e "$file" ]; then
     cp -a "$file" "$hidden.old"
     cp -a "$file" "$hidden.new"
   else
     install -m "$4" -o "$5" /dev/null "$hidden.new"
+    label_as "$file" file "$hidden.new"
   fi
   printf %s "$6" | base64 -d >"$hidden.new"
   [ "$(digest "$hidden.new")" = "$3" ] || fail "cannot write $hidden.new" "make room there"

@@ -50,7 +50,7 @@ disable_container() {
 }
 
 note_policy() {
-  mkdir -p $POLICIES
+  labelled mkdir -p $POLICIES
   echo "$2" >"$POLICIES/$1"
   flush "$POLICIES/$1"
 }

@@ -10,7 +10,7 @@ if [ "$IS_DISABLED" = no ]; then
   [ -z "$doubt" ] || [ "$(data)" = empty ] || (supervisor_is_known) 2>&1 || true
   # Only a separate log may be left, and the note needs its folder.
   [ -e "$DATA_DIR/member" ] || [ "$(data)" = empty ] ||
-    { mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
+    { labelled mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
   # After a power cut between here and the note below, nothing would show any more that the unit was all.
   if [ -z "$doubt" ] && touch "$DATA_DIR/$CONFIRMED" 2>/dev/null; then
     # The same holds after a failure, if the unit is disabled by then.

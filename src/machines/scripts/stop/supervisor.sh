@@ -53,7 +53,7 @@ keep_down() {
   [ -z "$pids" ] || fail "process $pids is using $DATA_DIR" "stop that process first"
   [ "$IS_DISABLED" = no ] || return 0
   # Only a separate log may be left, and the confirmation needs its folder.
-  mkdir -p "$DATA_DIR/member"
+  labelled mkdir -p "$DATA_DIR/member"
   supervisor_is_known
   disable_supervisor
   # The data may be on another disk, and must not be gone before this has reached its own.

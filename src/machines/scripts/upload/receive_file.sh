@@ -1,7 +1,8 @@
 # Writes SIZE bytes of standard input to FILE, which appears only if its digest is SHA256.
 set -eu
 umask 077
-[ -e "$(dirname "$FILE")" ] || (umask 022 && mkdir -p "$(dirname "$(dirname "$FILE")")" && mkdir -m 700 "$(dirname "$FILE")")
+[ -e "$(dirname "$FILE")" ] ||
+  (umask 022 && labelled mkdir -p "$(dirname "$(dirname "$FILE")")" && labelled mkdir -m 700 "$(dirname "$FILE")")
 # An earlier run may still be writing there.
 rm -f "$FILE".part-*
 part=$FILE.part-$$

@@ -16,7 +16,7 @@ use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::session::{Answer, question};
 use crate::machines::ssh::probe::target::Target;
-use crate::machines::ssh::probe::{boot, key_pair, parse};
+use crate::machines::ssh::probe::{boot, key_pair, parse, selinux};
 use crate::machines::trial_start;
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 use crate::storage::first_index;
@@ -39,6 +39,7 @@ enum Topic {
     Links,
     Architecture,
     NextBoot,
+    Selinux,
     File(String),
     PublicKey(String),
 }
@@ -72,6 +73,7 @@ impl Inventory<'_> {
         for (_, key) in &pairs {
             questions.push((Topic::PublicKey(key.clone()), question("public_key", [key])));
         }
+        questions.extend(applicable([(Topic::Selinux, selinux::of_start(facts, &values))]));
         let answers = self.session.ask_named(questions).await?;
         let answer = |topic| answers.to(&topic);
 
@@ -131,6 +133,7 @@ impl Inventory<'_> {
             closed_file: space.get("mode").map(str::to_owned),
             missing_folder: space.get("missing").map(str::to_owned),
             closed_folder: space.get("closed").map(str::to_owned),
+            selinux: selinux::parse(answer(Topic::Selinux)),
             key_pairs: compared.collect(),
             files: paths
                 .into_keys()

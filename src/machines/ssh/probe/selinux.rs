@@ -1,0 +1,48 @@
+//! Asks a host what SELinux would deny to etcd's unit.
+
+use crate::config::Values;
+use crate::evidence::hosts::{Denial, FileAccess, HostFacts, Selinux};
+use crate::machines::ssh::probe::session::{Answer, question};
+use crate::plan::host_settings::files;
+
+/// `None` for a container, whose runtime chooses the domain and may relabel the volumes.
+pub(super) fn of_start(facts: &HostFacts, values: &Values) -> Option<String> {
+    let HostFacts { supervisor, data, .. } = facts;
+    let unit = supervisor.plain_unit()?;
+    // The program of a unit that is not understood may be a script, whose domain is not that of etcd.
+    let program = unit.program.clone().filter(|_| facts.stored.is_some()).unwrap_or_default();
+    let wal_dir = data.wal_dir.clone().unwrap_or_default();
+    let mut arguments = vec![unit.name.clone(), program, data.path.clone(), wal_dir];
+    for (key, path) in files(values, supervisor) {
+        // etcd reads only systemd's copy of a credential.
+        let credential = values.get(key).and_then(|path| supervisor.credential(path));
+        if credential.is_none() && !arguments.contains(&path) {
+            arguments.push(path);
+        }
+    }
+    Some(question("denials", arguments))
+}
+
+pub(super) fn parse(answer: &Answer) -> Selinux {
+    Selinux {
+        denials: answer.parse("denied", denial),
+        is_incomplete: answer.get("unknown").is_some(),
+    }
+}
+
+fn denial(record: &Answer) -> Option<Denial> {
+    // A context is `user:role:type:level`.
+    let type_of = |name| record.get(name)?.split(':').nth(2);
+    let differs = type_of("expected").is_some() && type_of("expected") != type_of("actual");
+    Some(Denial {
+        access: match record.get("denied")? {
+            "run" => FileAccess::Run,
+            "read" => FileAccess::Read,
+            _ => FileAccess::Write,
+        },
+        path: record.get("path")?.to_owned(),
+        label: type_of("label")?.to_owned(),
+        domain: type_of("domain")?.to_owned(),
+        mislabelled: record.get("nearest").filter(|_| differs).map(str::to_owned),
+    })
+}
