@@ -85,6 +85,10 @@ pub(crate) const AUTOBASE: Layout = Layout {
 pub(crate) const HARDENED: Layout =
     Layout { name: "hardened", file: "/etc/etcd.env", user: "etcd-dynamic", ..DEBIAN };
 
+pub(crate) const RED_HAT: Layout = Layout { name: "red-hat", ..AUTOBASE };
+
+pub(crate) const UBUNTU: Layout = Layout { name: "ubuntu", ..DEBIAN };
+
 pub(crate) const STATIC_PODS: Layout = Layout {
     name: "static-pods",
     file: "/etc/kubernetes/manifests/etcd.yaml",
@@ -215,7 +219,7 @@ impl Layout {
     }
 
     pub(crate) fn needs_micromamba(&self) -> bool {
-        [STATIC_PODS, PODMAN_UNIT, QUADLET].contains(self)
+        [STATIC_PODS, PODMAN_UNIT, QUADLET, RED_HAT].contains(self)
     }
 
     /// A path on the host, as etcd sees it.

@@ -49,6 +49,7 @@ mod supervisors;
 mod tunnels;
 mod unusual_hosts;
 mod upgrades;
+mod userlands;
 mod wrong_repairs;
 
 use std::env;
@@ -64,7 +65,8 @@ use tokio::time::Instant;
 use bed::Bed;
 use layouts::{
     AUTOBASE, COMPOSE, COMPOSE_BRIDGE, CONFIG_FILE, DEBIAN, DOCKER_RUN, FLATCAR, HARD_WAY,
-    HARDENED, KUBESPRAY, KUBESPRAY_DOCKER, Layout, PODMAN_UNIT, QUADLET, RPM, STATIC_PODS,
+    HARDENED, KUBESPRAY, KUBESPRAY_DOCKER, Layout, PODMAN_UNIT, QUADLET, RED_HAT, RPM, STATIC_PODS,
+    UBUNTU,
 };
 
 /// A story, and the layouts on which it is told. Each pair is a trial named `story::layout`.
@@ -84,7 +86,8 @@ const STORIES: &[Story] = &[
         by_name: &[KUBESPRAY_DOCKER, PODMAN_UNIT],
     },
     Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), by_default: &[], by_name: &[DEBIAN] },
-    Story { name: "everything", run: hardened::run, by_default: &[HARDENED], by_name: &[] },
+    Story { name: "everything", run: hardened::run, by_default: &[], by_name: &[HARDENED] },
+    Story { name: "userlands", run: userlands::run, by_default: &[RED_HAT], by_name: &[UBUNTU] },
     Story { name: "logins", run: |_| logins::run(), by_default: &[], by_name: &[HARDENED] },
     Story {
         name: "supervisors",
@@ -225,8 +228,8 @@ const STORIES: &[Story] = &[
     Story {
         name: "move",
         run: moves::run,
-        by_default: &[DEBIAN],
-        by_name: &[CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
+        by_default: &[],
+        by_name: &[DEBIAN, CONFIG_FILE, STATIC_PODS, KUBESPRAY, HARD_WAY, RPM, AUTOBASE],
     },
     Story {
         name: "only-voter",
@@ -284,7 +287,7 @@ const STORIES: &[Story] = &[
 /// Names the trial in the process that runs on the hosts' network.
 const TRIAL: &str = "ETCDPLAN_TEST_TRIAL";
 
-/// What static pods and podman need.
+/// What static pods, podman and Red Hat's userland need.
 const MICROMAMBA: &str = "micromamba and x86-64";
 
 fn main() {
