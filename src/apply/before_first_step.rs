@@ -46,6 +46,8 @@ pub struct DisksAtStart {
     pub down: BTreeSet<Name>,
     /// The end of the longest log. A record with a higher index was written after the outage.
     pub last_index: Option<u64>,
+    /// The data that comes back is known to have no alarm, so one that shows later is new.
+    pub has_no_alarm: bool,
 }
 
 /// The client for a plan's run. The survivors of a lost or destroyed cluster may be unable to list its members, so that
@@ -122,8 +124,12 @@ async fn check_disks_and_upload(
     let what = "whether the data has changed since this plan was made";
     notices.warn(remains.unchecked(&plan.topology, what).as_slice());
     check_disks(plan, remains.disks())?;
-    let last_index = remains.inspections.values().flatten().map(|it| it.disk.log.last).max();
-    let disks = DisksAtStart { down: remains.down().collect(), last_index };
+    let found = || remains.inspections.values().flatten();
+    let last_index = found().map(|it| it.disk.log.last).max();
+    let has_no_alarm = last_index.is_some()
+        && !plan.awaits_backup(&plan.base)
+        && found().all(|it| it.database.db_size.is_some() && !it.database.has_alarm);
+    let disks = DisksAtStart { down: remains.down().collect(), last_index, has_no_alarm };
     let mut seen = Recording::from(plan.base.clone());
     add_disks(&mut seen.evidence.remains, remains);
     seen.evidence.quotas_on_hosts = hosts.next_quotas();

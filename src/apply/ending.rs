@@ -21,6 +21,7 @@ use crate::etcd::lock::key_unavailable;
 use crate::evidence::databases::{may_be_full, nearly_full};
 use crate::gather::look::look;
 use crate::plan::Step;
+use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::Task;
@@ -62,6 +63,8 @@ pub enum Shortfall {
     NewAlarm,
     /// A member runs another minor version than the file's.
     OtherVersion,
+    /// A member has got other client URLs than the file's since the plan was made.
+    OtherClientUrls,
     /// The cluster has no leader, does not answer, or still disagrees on its members. Or the plan had nothing to do but a hook, and the cluster is not healthy.
     Unhealthy,
 }
@@ -89,7 +92,9 @@ impl Ending {
                 let mut outcome =
                     Outcome::examine(plan, &**backend.etcd(), verifies, interrupts).await;
                 outcome.check_alarms(plan, &found);
-                if let Some(Shortfall::DifferentData | Shortfall::OtherVersion) = outcome.shortfall
+                if let Some(
+                    Shortfall::DifferentData | Shortfall::OtherVersion | Shortfall::OtherClientUrls,
+                ) = outcome.shortfall
                     && let Err(why) = Box::pin(record_shortfall(plan, backend.etcd())).await
                 {
                     say(format!(
@@ -149,6 +154,7 @@ impl Outcome {
         }
         outcome.check_starts(plan, &live);
         outcome.check_versions(plan, &live);
+        outcome.check_client_urls(plan, &live);
         outcome.check_lists(plan, &live);
         let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
         outcome
@@ -210,6 +216,25 @@ impl Outcome {
         {
             self.findings.push(Finding { severity: Severity::Warning, ..lasting });
             self.shortfall = Some(Shortfall::Unhealthy);
+        }
+    }
+
+    /// A start in an outage leaves no record that would make this plan stale.
+    fn check_client_urls(&mut self, plan: &Document, live: &Observation) {
+        if plan.purpose() != Purpose::Change {
+            return;
+        }
+        for change in plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep) {
+            if let Some(then) = plan.live(change)
+                && let Some(now) = live.member(then.id)
+                && now.client_urls != then.client_urls
+                && plan.wanted(change).is_some_and(|entry| entry.client_urls != now.client_urls)
+            {
+                let message = format!("{now} has the client URLs `{}` now", now.client_urls);
+                self.findings
+                    .push(Finding::warning(code::OTHER_SETTINGS, message).help("plan again"));
+                self.shortfall = Some(Shortfall::OtherClientUrls);
+            }
         }
     }
 

@@ -108,11 +108,14 @@ pub async fn run_session<B: Backend>(
     };
     let result = Box::pin(session.run(options)).await;
     let aftermath = Box::pin(session.aftermath(result.is_err())).await;
-    let found = session
+    let mut found = session
         .history
         .first_disturbances
         .remove(&session.progress.seen.cluster_id)
         .unwrap_or_default();
+    if flags.disks.has_no_alarm {
+        found.remove(&Disturbance::NoSpace);
+    }
     RunEnd { result, found, has_acted: session.history.has_acted, aftermath }
 }
 

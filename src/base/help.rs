@@ -25,6 +25,9 @@ pub(crate) const HOW_TO_REPORT: &str = "to report this, run the same command wit
 /// The plan of a move needs each of its hosts.
 pub(crate) const CONTINUE_THE_MOVE: &str = "if a move was interrupted, and no host is lost: run that command again, with its file or its saved plan";
 
+/// The way around the outage of one or two voters.
+pub(crate) const GROW_FIRST: &str = "grow to three voters first";
+
 /// One way to fix a problem.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Help(pub Vec<Part>);

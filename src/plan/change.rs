@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::GROW_FIRST;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
@@ -49,7 +50,8 @@ pub(super) fn propose(
     }
     let mut steps = steps
         .map_err(|refusals| downgrade::members_first(draft, refusals))
-        .map_err(|refusals| without_future_outage(draft, refusals))?;
+        .map_err(|refusals| without_future_outage(draft, refusals))
+        .map_err(|refusals| without_futile_growth(draft, refusals))?;
     if let Some(first) = first {
         downgrade::check_moves(draft, first, restarts.untried)?;
         downgrade::insert(&mut steps, draft, first, restarts.untried);
@@ -119,6 +121,17 @@ fn without_future_outage(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Findi
         refusals.iter_mut().filter(|it| it.code == election).for_each(|it| *it = lost.clone());
     } else if refusals.iter().any(|it| !code::NO_QUORUM.contains(&&*it.code)) {
         refusals.retain(|it| !code::NO_QUORUM.contains(&&*it.code));
+    }
+    refusals
+}
+
+/// If the file has three voters already, they only wait for a peer URL that must be corrected before any join.
+fn without_futile_growth(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Finding> {
+    let corrects = draft.changes.iter().any(|change| change.kind == ChangeKind::Readdress);
+    if corrects && draft.topology.voters().count() >= 3 {
+        for refusal in &mut refusals {
+            refusal.help.retain(|help| help.as_str() != GROW_FIRST);
+        }
     }
     refusals
 }

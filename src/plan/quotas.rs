@@ -94,8 +94,7 @@ impl Document {
         let change =
             self.changes.iter().find(|change| change.entry.as_ref() == Some(&start.action.member));
         change.is_some_and(|change| match change.kind {
-            // A recovery gives its members new ids, but leaves them on their hosts.
-            _ if self.is_recovery() => change.member_id.is_none(),
+            ChangeKind::Restart if self.is_recovery() => change.member_id.is_none(),
             _ => change.arrives() || self.live(change).is_some_and(|live| live.name.is_none()),
         })
     }
@@ -104,11 +103,17 @@ impl Document {
         let has_alarm = live.disturbances.contains_key(&Disturbance::NoSpace)
             || remains.databases.values().any(|database| database.has_alarm);
         let has_warned = self.findings.iter().any(|finding| finding.code == code::QUOTA_TOO_SMALL);
+        let driver = self.topology.driver.capabilities();
+        let is_guess = !driver.runs_locally
+            && !driver.probes_hosts
+            && self.arrives(start)
+            && self.given_quota(start).is_some_and(|given| given.is_empty());
         match self.purpose() {
+            Purpose::Recovery | Purpose::RollBack if is_guess => Situation::Urgent,
             Purpose::RollBack if self.awaits_backup(live) => Situation::RollBack,
-            Purpose::Recovery if has_warned => Situation::OutageWithAlarm,
+            Purpose::Recovery if has_warned => Situation::Urgent,
             Purpose::Recovery if self.awaits_backup(live) => Situation::Restore,
-            Purpose::Recovery if has_alarm => Situation::OutageWithAlarm,
+            Purpose::Recovery if has_alarm => Situation::Urgent,
             Purpose::Recovery => Situation::Outage,
             _ if self.arrives(start) => Situation::Join,
             _ => Situation::Restart,
@@ -131,7 +136,7 @@ impl Document {
     }
 
     /// Whether a backup will take the place of the observed data.
-    fn awaits_backup(&self, live: &Observation) -> bool {
+    pub(crate) fn awaits_backup(&self, live: &Observation) -> bool {
         self.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, cluster, .. } if cluster != live.cluster_id))
     }
 }

@@ -1,6 +1,7 @@
 //! Enough voters are left, at every moment.
 
 use crate::base::finding::Finding;
+use crate::base::help::GROW_FIRST;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::{ClusterModel, Member, look_elsewhere};
 use crate::cluster::op::Op;
@@ -81,11 +82,7 @@ pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
         let refusal = Finding::refusal("E0311", message)
             .detail(format!("every one of {} voters is needed for quorum", case.before.voters));
         // No member can join during an alarm or a downgrade.
-        if case.cluster.disturbances.is_empty() {
-            refusal.help("grow to three voters first")
-        } else {
-            refusal
-        }
+        if case.cluster.disturbances.is_empty() { refusal.help(GROW_FIRST) } else { refusal }
     } else {
         Finding::not_yet("E0311", message)
             .detail(format!(

@@ -33,8 +33,8 @@ pub(crate) enum Situation {
     Outage,
     /// The cluster is down, and comes back from a backup, whose size says nothing about the present quota.
     Restore,
-    /// The cluster is down, and an alarm is active, or the operator has accepted one.
-    OutageWithAlarm,
+    /// The cluster must come back anyway: an alarm is active or was announced, or the quota is only a guess.
+    Urgent,
 }
 
 /// Also judges the steps that lead to a start, so that no member goes down for a start that is then refused.
@@ -64,7 +64,9 @@ impl NextQuota {
         let enough = enough.map(|it| it.0).or(size.map(|size| size.0.saturating_mul(4)));
         let message = format!("{member} would have a quota of {quota} for its database");
         let mut finding = Finding::refusal(code::QUOTA_TOO_SMALL, message)
-            .details((quota == DEFAULT_QUOTA).then_some("that is etcd's default"))
+            .details((quota == DEFAULT_QUOTA).then_some(
+                "that is etcd's default, which applies unless the file or the host sets a quota",
+            ))
             .detail(evidence);
         if let Some(bytes) = enough {
             finding = finding.help(format!("write `{QUOTA}: \"{bytes}\"` into `host.env`"));
@@ -97,7 +99,7 @@ impl NextQuota {
             }
             Situation::Restore => is_lower == Some(true),
             Situation::RollBack => true,
-            Situation::OutageWithAlarm => false,
+            Situation::Urgent => false,
         };
         Some(if is_refused { Severity::Refusal } else { Severity::Warning })
     }

@@ -66,6 +66,9 @@ impl Run<'_> {
             Some(health) if was_started && !health.may_run() => {
                 Some("its etcd does not run: find the cause in its log, then run it again")
             }
+            Some(Health::Leaderless | Health::Unknown) if was_started && !has_help => {
+                Some("its etcd does not serve: find the cause in its log, then run it again")
+            }
             None if was_started => {
                 Some("its etcd does not answer: find the cause in its log, then run it again")
             }

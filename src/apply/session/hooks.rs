@@ -33,6 +33,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let (plan, name) = (self.plan, self.plan.name(member));
         let step = plan.steps_with(Hook::AfterStart).find(|step| step.action.member == name);
         self.call_hook(Hook::AfterStart, step, member).await?;
+        self.check_is_not_overtaken().await?;
         self.chores.hooks.called.remove(&(Hook::BeforeStop, member.id));
         self.record_in_service(member.id).await;
         Ok(())
@@ -68,10 +69,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
         let returned = if is_seen { self.do_last_chores().await } else { Ok(()) };
         self.name_untried_installs();
-        let could_serve = self.name_out_of_service();
+        let overdue = self.name_out_of_service();
         returned?;
         // Every step may be done, but then the run is not.
-        match could_serve.filter(|_| is_complete) {
+        match overdue.filter(|_| is_complete) {
             Some(member) => Err(Finding::error(
                 code::HOOK_FAILED,
                 format!("the hook `afterStart` has not run for {member}"),
@@ -81,7 +82,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// Names the members that stay out of service. Returns one of them that could serve.
+    /// Names the members that stay out of service. Returns one of them that could serve, or whose hook the plan has shown.
     fn name_out_of_service(&mut self) -> Option<LiveMember> {
         let seen = &self.progress.seen;
         let left = || self.chores.hooks.out_of_service.iter().filter_map(|id| seen.member(*id));
@@ -91,7 +92,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             );
             self.operator.show(Event::Output(&line.into()));
         }
-        left().find(|member| self.plan.is_fit_for_service(member)).cloned()
+        let is_planned = |member: &LiveMember| {
+            self.plan
+                .steps_with(Hook::AfterStart)
+                .any(|it| it.action.member == self.plan.name(member))
+        };
+        left().find(|member| self.plan.is_fit_for_service(member) || is_planned(member)).cloned()
     }
 
     /// An alarm prevents the record, and must not prevent its own remedy.

@@ -152,15 +152,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Records that the change is finished or, for the next run, the last restart. Fails only if the record may now belong
     /// to another apply: what this run has seen is then no longer known to be true.
     pub(super) async fn record_end(&mut self, is_finished: bool) -> Result<(), Finding> {
-        // etcd rejects the writes of a run that has lost its lock. A run that has had none must look for itself.
-        if !self.lock.is_held()
-            && self.history.has_acted
-            && self.progress.seen.leader.is_some()
-            && let Ok(now) = self.etcd.look().await
-            && let Some(overtaken) = now.apply_since(&self.plan.base, &self.plan.plan_id)
-        {
-            return Err(overtaken);
-        }
+        self.check_is_not_overtaken().await?;
         let has_lock = self.lock.lets_write();
         self.confirm_starts();
         // The run has acted only while there was no leader, so it has recorded nothing yet.

@@ -43,7 +43,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 Some(new) => new == seen.cluster_id && !stored.0.is_empty(),
                 None => Some(last.raft_index) > self.flags.disks.last_index,
             };
-            is_later && last.plan_id.as_str() != self.plan.plan_id
+            self.history.has_acted && is_later && last.plan_id.as_str() != self.plan.plan_id
         });
         let overtaken = if is_overtaken { self.progress.done.clone() } else { Vec::new() };
         self.record.settings = SettingsState { stored, current, overtaken };

@@ -152,6 +152,19 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if has_leader && is_old(&self.lock) { Err(lost_lock()) } else { Ok(()) }
     }
 
+    /// etcd rejects the writes of a run that has lost its lock. A run that has had none must look for itself.
+    pub(super) async fn check_is_not_overtaken(&mut self) -> Result<(), Finding> {
+        if !self.lock.is_held()
+            && self.history.has_acted
+            && self.progress.seen.leader.is_some()
+            && let Ok(now) = self.etcd.look().await
+            && let Some(overtaken) = now.apply_since(&self.plan.base, &self.plan.plan_id)
+        {
+            return Err(overtaken);
+        }
+        Ok(())
+    }
+
     async fn take_lock(&mut self, wanted_since: Duration) -> Result<(), Finding> {
         let attempt = self.etcd.try_lock().await;
         let waited = self.etcd.now().saturating_sub(wanted_since);

@@ -96,6 +96,7 @@ pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
         (_, Some(Disturbance::NoSpace)) => "the NOSPACE alarm still blocks writes",
         (_, Some(_)) => "the CORRUPT alarm still blocks writes",
         (Some(Shortfall::OtherVersion), None) => "a member runs another version of etcd",
+        (Some(Shortfall::OtherClientUrls), None) => "a member differs from the file",
         (Some(Shortfall::Unhealthy), None) => "the cluster is not healthy",
         (None, None) => return None,
     })

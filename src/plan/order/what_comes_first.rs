@@ -84,11 +84,16 @@ fn phase(change: &Change, plan: &Plan) -> Phase {
     let awaits_promotion = wanted
         .zip(live)
         .is_some_and(|(new, old)| new.role == Role::Voter && old.role == Role::Learner);
+    // Its peers call the new host already, so each of them that restarts would lose this member.
+    let is_half_moved = wanted.zip(live).is_some_and(|(new, old)| {
+        new.peer_urls == old.peer_urls && !old.peer_urls.shares_host(&old.client_urls)
+    });
     match change.kind {
         kind if is_down && kind.removes() => Phase::DeadLeave,
         kind if loses_vote_first && kind.removes() => Phase::Shrink,
         _ if is_down => Phase::Finish,
         kind if awaits_promotion && !kind.removes() => Phase::Finish,
+        ChangeKind::Move if is_half_moved => Phase::Finish,
         ChangeKind::Finish => Phase::Finish,
         ChangeKind::Replace | ChangeKind::Demote => Phase::Replace,
         ChangeKind::Remove if is_replaced => Phase::Replace,

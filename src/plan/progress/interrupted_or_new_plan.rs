@@ -330,7 +330,9 @@ impl Interrupted {
 
     /// Whether a member has died, been cut off or come back meanwhile, so that another order may be needed.
     fn has_other_health(&self) -> bool {
-        let current = self.rest().first().map(|step| &step.action.member);
+        // A step that is under way may have changed the health of its member. A removal has not.
+        let current = self.rest().first().filter(|step| step.op() != Op::Remove);
+        let current = current.map(|step| &step.action.member);
         let planned = self.plan.stages.get(self.done).into_iter().flat_map(|stage| &stage.members);
         let state = |health: Health| (health.may_run(), health == Health::Isolated);
         planned.filter(|(name, _)| Some(*name) != current).any(|(name, planned)| {

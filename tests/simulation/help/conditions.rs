@@ -149,7 +149,14 @@ impl Reader<'_> {
 
     fn has_majority_its_data(self) -> bool {
         self.world().newest().is_some_and(|replica| {
-            let whole = replica.voters().filter(|voter| self.has_data(voter));
+            // Data that a move has copied cannot start until a quorum has changed its member's peer URLs.
+            let is_stranded = |voter: &ListedMember| {
+                let host = self.world().host_of(voter);
+                host != host_number(voter.peer_urls.first_host())
+                    && self.world().hosts[&host].stored.is_none()
+            };
+            let whole =
+                replica.voters().filter(|voter| self.has_data(voter) && !is_stranded(voter));
             whole.count() > replica.voters().count() / 2
         })
     }

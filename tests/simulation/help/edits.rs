@@ -35,17 +35,12 @@ const EDITS: &[Edit] = &[
         ],
         |it, file| Some(File { members: it.entries_as_they_are()?, ..file }),
     ),
-    // During a half-done move, the old address would be one more change of the member list.
-    (&["to finish the downgrade"], |it, mut file| {
-        let replica = it.world().newest()?;
-        for member in replica.members.iter().filter(|_| file.minor == replica.version) {
-            let (old, new) =
-                (it.world().host_of(member), host_number(member.peer_urls.first_host()));
-            let moves = |entry: &&mut Entry| entry.host == old && old != new && !it.is_gone(new);
-            if let Some(entry) = file.members.iter_mut().find(moves) {
-                (entry.host, entry.copies) = (new, true);
-            }
-        }
+    (&["add that member to `members`"], |it, mut file| {
+        let mut details = it.finding.details.iter();
+        let (_, name) = details.find_map(|line| line.as_str().split_once("has no member "))?;
+        let entry = it.entry_of(Reader { help: name, ..it }.members().first()?)?;
+        file.members.retain(|other| other.number != entry.number);
+        file.members.push(entry);
         Some(file)
     }),
     (&["a file that changes nothing else"], |it, file| {

@@ -16,6 +16,9 @@ pub enum Exemption {
     StartedDuringAnAlarm,
     /// The member's last start was without a leader, in a run that did not complete.
     StartedWithoutALeader,
+    /// The host has booted in the middle of the run, just before the `start` of its member, which then left that process as
+    /// it was. Only the driver `ssh` reads the settings of a process.
+    BootedBeforeItsStart,
     /// The run's own write of the record was lost, and the run has said so.
     RecordWasLost,
     /// The job that started the member has failed or was aborted, so its settings count as unknown.

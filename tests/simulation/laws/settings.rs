@@ -1,5 +1,6 @@
 //! With `policy.syncSettings`, the record of the settings is true, and a finished apply leaves no member with others.
 
+use etcdplan::action::HostTask;
 use etcdplan::internal::{Document, Exit, Job, Purpose};
 
 use crate::laws::Exemption;
@@ -7,7 +8,7 @@ use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Accident, Blow, Site};
 use crate::world::driver::{settings, starts};
-use crate::world::{HEARTBEAT, Host, QUOTA, World, in_effect};
+use crate::world::{HEARTBEAT, Host, QUOTA, World, host_number, in_effect};
 
 impl Judge {
     pub fn check_settings(&mut self, plan: &Document, output: &Output, world: &World, site: &Site) {
@@ -35,11 +36,13 @@ impl Judge {
             let is_as_wanted =
                 has == in_effect(setting, wanted) || (wanted.is_none() && recorded.is_none());
             let is_named = output.mentions(&format!("{} is down", process.settings.name));
-            self.require(
-                !is_done || is_as_wanted || is_named,
-                Law::DoneMeansSeen,
-                "exit code 0, but a member has other settings",
-            );
+            let has_booted =
+                self.unrecorded.get(&member.id) == Some(&Exemption::BootedBeforeItsStart);
+            let holds = !is_done
+                || is_as_wanted
+                || is_named
+                || self.exempts(Exemption::BootedBeforeItsStart, has_booted);
+            self.require(holds, Law::DoneMeansSeen, "exit code 0, but a member has other settings");
             if recorded.is_some_and(|recorded| recorded != has) {
                 let why = self.unrecorded.get(&member.id).copied();
                 let holds = why.is_some_and(|why| self.exempts(why, true));
@@ -78,7 +81,12 @@ impl Judge {
         if self.command.blow.is_none() {
             self.command.started_before_blow = Some(member.id);
         }
+        let host = host_number(&job.place().host);
+        let is_too_late = matches!(job.task, HostTask::Start { .. })
+            && self.has_struck(host)
+            && world.hosts.get(&host).is_some_and(|host| host.process.is_some());
         match world.leading() {
+            _ if is_too_late => self.unrecorded.insert(member.id, Exemption::BootedBeforeItsStart),
             None => self.unrecorded.insert(member.id, Exemption::StartedWithoutALeader),
             Some(replica) if replica.has_alarm => {
                 self.unrecorded.insert(member.id, Exemption::StartedDuringAnAlarm)

@@ -13,7 +13,7 @@ use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
     Agreement, BrokenLink, Call, Certificates, Clock, Comparison, Database, Databases, Etcd,
-    Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, Silence, V2KeysReport, Verification,
+    Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, Purpose, Silence, V2KeysReport, Verification,
 };
 use etcdplan::member::{ClusterId, MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
@@ -132,8 +132,13 @@ impl Etcd for Client {
     type Lease = HeldLock;
     type LocalLock = ();
 
-    fn for_lost_cluster(&self, _: &Observation, _: &Urls) -> Result<Self, Finding> {
-        Ok(Self { known: None, ..self.clone() })
+    fn for_lost_cluster(&self, _: &Observation, more: &Urls) -> Result<Self, Finding> {
+        // For a recovery, the operator names every address. Nobody does so for `--destroy`.
+        let destroys =
+            self.scene.with(|state| state.shown.iter().any(|it| it.purpose() == Purpose::Destroy));
+        let known = self.known.as_ref().filter(|_| destroys);
+        let known = known.map(|known| Rc::new(known.iter().chain(more).cloned().collect()));
+        Ok(Self { known, ..self.clone() })
     }
 
     async fn ask_members(&self) -> Result<Observation, Vec<Finding>> {
