@@ -240,7 +240,7 @@ async fn judge_starts(
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let mut evidence = Evidence { quotas_on_hosts: hosts.next_quotas(), ..Evidence::default() };
     let is_needed = plan.purpose() == Purpose::Change
-        && plan.has_step(|op| op.starts())
+        && plan.has_step(Op::starts)
         && (age == PlanAge::Saved || !evidence.quotas_on_hosts.is_empty());
     // If the cluster does not answer, or the plan is stale, the run reports that.
     if is_needed

@@ -252,7 +252,7 @@ fn a_database_just_above_the_quota_proves_no_cut() {
 fn a_run_that_has_lost_its_lock_records_nothing() {
     let story = "cluster m1 hooks=drain policy=syncSettings\nfile m1 heartbeat=150\n\
         apply --allow-outage ! suspend after afterStart 1";
-    let heartbeats = |life: Life| Vec::from_iter(life.world.recorded(HEARTBEAT).into_values());
+    let heartbeats = |life: Life| life.world.recorded(HEARTBEAT).into_values().collect::<Vec<_>>();
     assert_eq!(heartbeats(ends(story, Exit::Partial, "has lost its lock")), [125]);
     assert_eq!(heartbeats(ends(&format!("{story}\nhelp"), Exit::Done, "still wanted")), [150]);
 }

@@ -111,11 +111,11 @@ impl Judge {
             .zip(job.live.as_ref())
             .is_some_and(|(data, live)| data.member == live.id);
         let source = if is_own { Some(host) } else { leader };
-        let Some(size) = source.and_then(|it| Some(it.data.as_ref()?.file_size)) else { return };
+        let Some(bytes) = source.and_then(|it| Some(it.data.as_ref()?.file_size)) else { return };
         let quotas = members(world).filter_map(|(_, it)| Some(it.stored.as_ref()?.quota));
         let next = settings(job, host, site.driver).quota;
         let is_lower = quotas.min().is_none_or(|least| next < least);
-        let holds = next > size
+        let holds = next > bytes
             || !is_lower
             || self.exempts(Exemption::AlarmWasAnnounced, announces_alarm(plan));
         self.require(
