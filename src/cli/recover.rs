@@ -126,18 +126,19 @@ pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec
     let (wal_dir, quota) = (wal_dir.as_deref(), args.quota_backend_bytes);
     let replay =
         Replay { data_dir: dir, wal_dir, etcd: &args.etcd, quota, may_link: args.may_link };
-    let disk = block_on(until_interrupted(async {
+    let found = block_on(until_interrupted(async {
         Ok(match &args.out {
             Some(file) => {
                 let found = replay.to_file(file).await?;
                 let disk = V2KeysReport { name: "this disk".to_owned(), keys: found.v2_keys };
                 console.report(v2::warning("the database file", &[disk], None).as_slice());
-                console.report(possible_loss(&found).as_slice());
-                found.disk
+                found
             }
             None => replay.in_place().await?,
         })
     }))?;
+    console.report(possible_loss(&found).as_slice());
+    let disk = found.disk;
     console.note(format!(
         "member {} of cluster {}, up to {}",
         disk.member,

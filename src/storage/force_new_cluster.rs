@@ -21,15 +21,15 @@ use crate::evidence::v2::Inspection;
 
 impl Replay<'_> {
     /// Drops all other members, and returns what the directory held before.
-    pub(crate) async fn in_place(&self) -> Result<Disk, Finding> {
-        let (directories, Inspection { disk, .. }) = stopped(self.data_dir, self.wal_dir)?;
+    pub(crate) async fn in_place(&self) -> Result<Inspection, Finding> {
+        let (directories, before) = stopped(self.data_dir, self.wal_dir)?;
         let place = self.data_dir.display();
-        let own = disk.survivor().map_err(|reason| {
+        let own = before.disk.survivor().map_err(|reason| {
             Finding::refusal("E0490", format!("`{place}` cannot be recovered in place: {reason}"))
         })?;
         let unwritten = |error| Finding::error("E0003", format!("cannot write `{place}`: {error}"));
         let owner = fs::metadata(&directories.wal).map_err(unreadable(&directories.wal))?;
-        directories.commit_log(&disk).map_err(unwritten)?;
+        directories.commit_log(&before.disk).map_err(unwritten)?;
         let applied = self.apply_log(own).await;
         directories.give_to(&owner).map_err(unwritten)?;
         applied?;
@@ -38,7 +38,7 @@ impl Replay<'_> {
             let message = format!("etcd did not remove member {} from `{place}`", other.id);
             return Err(Finding::error("E0491", message));
         }
-        Ok(disk)
+        Ok(before)
     }
 }
 

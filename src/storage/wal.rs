@@ -48,8 +48,8 @@ type PassOn<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
 /// The buffer size. A segment has 64 MB, so it is read and written in parts.
 const BUFFER: usize = 1 << 16;
 
-/// How many bytes after the last intact record are searched for later records.
-const SEARCHED: u64 = 1 << 20;
+/// The search for records behind the last intact one ends at so many zeros.
+const UNWRITTEN: u64 = 1 << 20;
 
 /// The kinds of records (`wal.go`).
 const METADATA: u64 = 1;
@@ -108,8 +108,15 @@ impl Wal {
         if let Some(last) = segments.last() {
             let (mut file, mut remainder) = (File::open(last)?, Vec::new());
             file.seek(SeekFrom::Start(wal.end.try_into().map_err(io::Error::other)?))?;
-            file.take(SEARCHED).read_to_end(&mut remainder)?;
-            wal.has_remainder = remainder.iter().any(|byte| *byte != 0);
+            loop {
+                let mut part = Vec::new();
+                file.by_ref().take(UNWRITTEN).read_to_end(&mut part)?;
+                if part.iter().all(|byte| *byte == 0) {
+                    break;
+                }
+                remainder.extend(part);
+            }
+            wal.has_remainder = !remainder.is_empty();
             wal.is_damaged = wal.has_remainder && was_synced(&remainder);
         }
         Ok(wal)
