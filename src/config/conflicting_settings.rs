@@ -41,6 +41,7 @@ impl Conflict {
             settings.tls(),
             settings.lease_checkpoints(),
             settings.log_rotation(),
+            settings.fatal_after_validation(),
         ];
         found.into_iter().flatten().collect()
     }
@@ -112,6 +113,32 @@ impl Settings<'_> {
         let problem = format!("`{ROTATION}` needs exactly one log file");
         is_rejected
             .then(|| self.conflict(problem, format!("name one file in `{OUTPUTS}`"), &[OUTPUTS]))
+    }
+
+    /// etcd exits on these only during its start, so asking it does not find them.
+    fn fatal_after_validation(&self) -> Option<Conflict> {
+        let list = |name| self.get(name).into_iter().flat_map(|value| value.split(','));
+        let has_both_v2_flags = self.version.is_some_and(|version| version.minor == 5);
+        let drops_v2 = self.get("ETCD_V2_DEPRECATION").is_some_and(|stage| stage != "not-yet");
+        let (problem, remedy) =
+            if list(OUTPUTS).count() > 1 && list(OUTPUTS).any(|it| it == "default") {
+                ("`default` cannot be one of several log outputs", "write `stderr` instead")
+            } else if list(CIPHERS).any(|name| name.contains('-')) {
+                (
+                    "etcd does not know OpenSSL's names of cipher suites",
+                    "use the names that begin with `TLS_`",
+                )
+            } else if self.get("ETCD_AUTH_TOKEN") == Some("jwt") {
+                (
+                    "`ETCD_AUTH_TOKEN` has no key for `jwt`",
+                    "add the options `pub-key`, `priv-key` and `sign-method`",
+                )
+            } else if has_both_v2_flags && drops_v2 && self.is_on("ETCD_ENABLE_V2") {
+                ("`ETCD_V2_DEPRECATION` rules out the v2 API", "set `ETCD_ENABLE_V2` to `false`")
+            } else {
+                return None;
+            };
+        Some(self.conflict(problem.to_owned(), remedy.to_owned(), &[]))
     }
 
     fn conflict(&self, problem: String, remedy: String, partners: &[&'static str]) -> Conflict {

@@ -115,8 +115,8 @@ impl ExecDriver {
         let member = job.name();
         let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
         let ended = self.execute(program, action, job, limit.0, on_line).await;
-        // The program has run all the same, for leftovers that `check` does not show, such as a separate WAL directory.
-        if has_nothing_to_remove {
+        // The program has run all the same, for leftovers that `check` does not show. A separate WAL may well be one.
+        if has_nothing_to_remove && job.place().wal_dir.is_none() {
             let ignored = ended.map_or(", so the failure of that program is ignored", |()| "");
             say(format!("`check` shows no data of {member} for `{action}`{ignored}").into());
             return Ok(());

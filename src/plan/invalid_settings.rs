@@ -6,10 +6,11 @@ use crate::base::finding::Finding;
 use crate::config::{Conflict, Mistake};
 use crate::evidence::hosts::variables;
 use crate::evidence::secret_values;
-use crate::plan::Plan;
+use crate::plan::document::Document;
 
-/// A conflict that a setting on the host may resolve is only a warning, if the driver cannot see that setting.
-pub(super) fn refusals(plan: &Plan) -> Vec<Finding> {
+/// A conflict that a setting on the host may resolve is only a warning if the driver cannot see that setting, and no
+/// member that serves is stopped for a new value.
+pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
     let running = plan.base.members.iter().filter_map(|member| member.version).max();
     let version = plan.topology.cluster.version.or(running);
     let driver = plan.topology.driver.capabilities();
@@ -23,9 +24,25 @@ pub(super) fn refusals(plan: &Plan) -> Vec<Finding> {
         {
             members.entry((mistake, None)).or_default().push(&entry.name);
         }
-        for Conflict { mistake, assumed } in Conflict::all(&values, version) {
+        let is_at_stake = !plan.is_recovery()
+            && plan.steps_of(&entry.name).any(|step| {
+                let live = step.member_id.and_then(|id| plan.base.member(id));
+                step.op().applies_settings()
+                    && live.is_some_and(|live| live.health.may_run())
+                    && (plan.settings_base().is_none() || !plan.changed_settings(step).is_empty())
+            });
+        for Conflict { mut mistake, assumed } in Conflict::all(&values, version) {
             // A local process has no other settings than the file's, and the checks of a probed host see all of them.
-            let unseen = assumed.filter(|_| !driver.runs_locally);
+            let mut unseen = assumed.filter(|_| !driver.runs_locally);
+            if is_at_stake
+                && !driver.probes_hosts
+                && let Some(name) = unseen.take()
+            {
+                mistake.problem = format!(
+                    "{}; if the host sets `{name}`, repeat it in `host.env`",
+                    mistake.problem
+                );
+            }
             if unseen.is_none() || !driver.probes_hosts {
                 members.entry((mistake, unseen)).or_default().push(&entry.name);
             }

@@ -206,6 +206,9 @@ fn settings_must_fit_each_other() {
             "FEATURE_GATES=LeaseCheckpointPersist=true,LeaseCheckpoint=true",
             false,
         ),
+        ("LOG_OUTPUTS=default,etcd.log", "LOG_OUTPUTS=stderr,etcd.log", false),
+        ("CIPHER_SUITES=AES128-SHA", "CIPHER_SUITES=TLS_RSA_WITH_AES_128_CBC_SHA", false),
+        ("AUTH_TOKEN=jwt", "AUTH_TOKEN=jwt,pub-key=a,priv-key=b,sign-method=RS256", false),
         ("ENABLE_LOG_ROTATION=true", "LOG_OUTPUTS=/var/log/etcd.log", true),
     ] {
         let expected = if may_be_on_host { ["E0528", "W0590", ""] } else { ["E0528"; 3] };
@@ -216,6 +219,8 @@ fn settings_must_fit_each_other() {
         );
         assert_eq!(codes("process", "3.6.16", &format!("{wrong} {remedy}")), "", "{remedy}");
     }
+    let v2 = |version| codes("process", version, "ENABLE_V2=true V2_DEPRECATION=write-only");
+    assert_eq!(["3.4.23", "3.5.30"].map(v2), ["", "E0528"]);
     // This version ignores the variable.
     assert_eq!(codes("process", "3.7.0", PERSIST), "");
 }

@@ -285,3 +285,10 @@ fn no_kind_of_plan_starts_a_member_with_timers_that_do_not_fit() {
         );
     }
 }
+
+#[test]
+fn no_member_stops_for_a_heartbeat_that_only_its_host_could_make_fit() {
+    let story = "cluster m1 m2 m3 driver=exec\nfile m1 m2 m3 heartbeat=500";
+    ends(&format!("{story}\napply --restart m2"), Exit::Refused, "repeat it in `host.env`");
+    ends(&format!("{story}\ncrash 2\nplan --restart m2"), Exit::Done, "W0590");
+}
