@@ -43,7 +43,8 @@ impl Document {
         let others = reported.or(remains.hosts.quotas.values().min().copied());
         let next = |start: &Step| {
             let name = &start.action.member;
-            let own = start.member_id.and_then(|id| live.member(id)?.quota);
+            let member = start.member_id.and_then(|id| live.member(id));
+            let own = member.and_then(|member| member.quota);
             let present = own.or(remains.hosts.quotas.get(name).copied()).or(others);
             let situation = self.situation(start, live, remains);
             let quota = match (quotas_on_hosts.get(name), self.given_quota(start)) {
@@ -53,7 +54,11 @@ impl Document {
                 (None, None) if remains.backup.is_some() => present.or(quota_setting(None))?,
                 (None, None) => present?,
             };
-            let size = self.size_at(start, live, remains);
+            // A member that is down may have missed a defragmentation, so its peers prove only that it does not fit.
+            let is_unseen = !self.is_recovery()
+                && member.is_some_and(|member| member.name.is_some() && member.db_size.is_none());
+            let size =
+                self.size_at(start, live, remains).filter(|size| !is_unseen || *size >= quota);
             Some((name.clone(), NextQuota { quota, present, size, situation }))
         };
         self.steps.iter().filter(|step| step.op().starts()).filter_map(next).collect()

@@ -55,7 +55,7 @@ impl<E: Etcd> RunLock<E> {
 
     /// Gives the lock up. If the run goes on, its next observation takes the lock again.
     pub(super) async fn release(&mut self, now: Duration) {
-        if self.is_held()
+        if matches!(self, Self::Held(_) | Self::Local { .. })
             && let Self::Held(lease) = std::mem::replace(self, Self::Wanted { since: now })
         {
             lease.release().await;

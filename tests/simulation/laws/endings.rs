@@ -109,7 +109,10 @@ impl Judge {
                 .topology
                 .member(name)
                 .is_some_and(|entry| entry.role == Role::Voter && member.role == Role::Voter);
-            let is_left_drained = is_wanted && world.drained.contains(name);
+            // A member that its peers cannot reach is not healthy, and stays out of service.
+            let is_reached =
+                host.process.iter().all(|it| it.settings.peer_urls == member.peer_urls);
+            let is_left_drained = is_wanted && is_reached && world.drained.contains(name);
             done(
                 !is_left_drained || output.leaves_hooks_to_the_operator(),
                 "a member is left drained",
