@@ -291,6 +291,8 @@ mod tests {
         // These look like a torn write and like the end of the log, but later records show more.
         assert_eq!(after(|log| log[512..1024].fill(0)), damaged);
         assert_eq!(after(|log| log[RECORD..RECORD + 8].fill(0)), damaged);
+        let large_record = [vec![0; 8], vec![b'Q'; 1536 << 10]].concat();
+        assert_eq!(after(|log| drop(log.splice(RECORD..RECORD, large_record))), damaged);
 
         // A power failure can leave these, so etcd may still start on them.
         assert_eq!(after(|log| log[1024..].fill(0)), (None, true));
