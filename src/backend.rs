@@ -306,6 +306,30 @@ pub trait Hosts {
     /// Whether that check has found no room to keep the data of this member beside that of its successor.
     fn lacks_room_to_keep(&self, member: MemberId) -> bool;
 
+    /// What that check has found of Kubernetes.
+    fn control_plane(&self) -> hosts::ControlPlane;
+
+    /// Asks the API server on a host whether it is ready.
+    fn ask_api_server(
+        &self,
+        host: &str,
+        server: &hosts::ApiServer,
+    ) -> impl Future<Output = hosts::ApiReadiness>;
+
+    /// Stops an API server, also beyond a reboot. This is safe to repeat.
+    fn stop_api_server(
+        &self,
+        host: &str,
+        server: &hosts::ApiServer,
+    ) -> impl Future<Output = Result<(), Finding>>;
+
+    /// Undoes that. Returns whether there was anything to undo.
+    fn start_api_server(
+        &self,
+        host: &str,
+        server: &hosts::ApiServer,
+    ) -> impl Future<Output = Result<bool, Finding>>;
+
     /// Checks the etcd that the hook `install` has provided for a job.
     fn check_installed(&self, job: &Job) -> impl Future<Output = Result<(), Finding>>;
 

@@ -41,6 +41,7 @@ pub(crate) use flags::of_process;
 pub(crate) use host_files::{File, FileEdit, Files};
 pub(crate) use mistyped_settings::Mistake;
 pub(crate) use pod::Pod;
+pub(crate) use pod::api_server::ApiServerPod;
 pub(crate) use pod::mount::Mount;
 pub(crate) use program_names::is_etcd;
 pub(crate) use removed_flags::Removed;

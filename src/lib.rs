@@ -143,6 +143,9 @@
 //! | | Which certificate is read from a host? | `machines/ssh/etcd_access.rs`, `evidence/hosts/tls_files.rs` |
 //! | | What makes a container, and where is its data? | `machines/ssh/probe/containers.rs` |
 //! | | Which commands start and stop etcd? | `machines/scripts/start/`, `machines/scripts/stop/` |
+//! | Kubernetes | Which API server depends on a member? | `machines/ssh/probe/api_server.rs` |
+//! | | When is it stopped, started and waited for? | `plan/api_servers.rs`, `apply/session/api_servers.rs` |
+//! | | What is left to `kubeadm join`? | `plan/preflight/control_plane.rs` |
 //! | `doctor` | How is speed measured, and space? | `etcd/examine.rs`, `storage/keyspace.rs` |
 //! | | Which limits apply? | `diagnosis/` |
 //! | backups | How does a restore drill stay private? | `etcd/drill.rs`, `storage/scratch.rs` |

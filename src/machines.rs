@@ -42,10 +42,9 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
-use crate::cluster::survey::HostStates;
-use crate::evidence::disks::DiskInspections;
+use crate::evidence::disks::{DiskInspections, HostStates};
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{HostReport, Hosts};
+use crate::evidence::hosts::{ControlPlane, HostReport, Hosts};
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::Secrets;
 use crate::plan::document::Document;
@@ -79,6 +78,7 @@ pub struct Machines {
     pub(crate) without_room: BTreeSet<MemberId>,
     /// The quota that each start will run with, by the last check of the hosts.
     pub(crate) next_quotas: BTreeMap<Name, Size>,
+    pub(crate) control_plane: ControlPlane,
 }
 
 /// How a login to a host reaches the operator.
@@ -113,6 +113,7 @@ impl Machines {
             secrets: Secrets::default(),
             without_room: BTreeSet::new(),
             next_quotas: BTreeMap::new(),
+            control_plane: ControlPlane::default(),
         })
     }
 

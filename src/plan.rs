@@ -6,6 +6,7 @@
 //! [`Plan`] is released, so it cannot get new fields. The engine works on `Document`, which adds the rest.
 
 pub(crate) mod advice;
+pub(crate) mod api_servers;
 pub(crate) mod assumed_health;
 mod bootstrap;
 mod change;

@@ -2,6 +2,7 @@
 //! hooks. `run/` says which action comes next, and `around_each_step.rs` what is due before it.
 
 pub(crate) mod aftermath;
+mod api_servers;
 mod around_each_step;
 pub(super) mod deadline;
 mod downgrade_conversions;
@@ -28,7 +29,7 @@ use crate::apply::run::Observed;
 use crate::apply::run_loop::{Environment, Readiness, run_plan};
 use crate::apply::{Event, Look, RunOptions};
 use crate::backend::journal::Fact;
-use crate::backend::{Backend, Call, Clock as _, Etcd as _, JournalLine};
+use crate::backend::{Backend, Call, Clock as _, Etcd as _, Hosts as _, JournalLine};
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
@@ -106,8 +107,10 @@ pub async fn run_session<B: Backend>(
         record: RecordState::default(),
         history: History::default(),
     };
+    session.chores.api_servers.known = session.backend.hosts().control_plane();
     let result = Box::pin(session.run(options)).await;
-    let aftermath = Box::pin(session.aftermath(result.is_err())).await;
+    let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
+    aftermath.warnings.extend(session.chores.api_servers.left_to_do());
     let mut found = session
         .history
         .first_disturbances
@@ -262,6 +265,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Err(failed) = Box::pin(self.end_hooks(failure)).await {
             end = Err(end.err().into_iter().flatten().chain([failed]).collect());
         }
+        if let Err(failed) = Box::pin(self.end_api_servers(end.is_ok())).await {
+            end = Err(end.err().into_iter().flatten().chain([failed]).collect());
+        }
         // An upgrade that began before the leader has ended the downgrade would leave it enabled.
         if let Some(to) = self.plan.downgrade().filter(|_| end.is_ok()) {
             self.wait_for_end_of_downgrade(to).await;
@@ -281,6 +287,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Chore::ForgetRemoved(member) => self.record_in_service(member).await,
             Chore::ReturnToService(member) => self.return_to_service(&member).await?,
             Chore::Pause(action) => return self.pause(action).await,
+            Chore::StartApiServer(paused) => self.start_api_server(paused).await?,
+            Chore::StopApiServers => self.stop_api_servers().await?,
+            Chore::AwaitApiServers(action) => self.await_api_servers_before(action).await?,
             Chore::GatherEvidence(questions) => self.gather_for_start(questions).await,
             Chore::Prepare(preparation) => self.prepare(&preparation).await?,
             Chore::EndUnseenDowngrade(step, version) => {

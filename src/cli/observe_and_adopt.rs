@@ -91,6 +91,12 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         reached,
     );
     console.report(&warnings);
+    for (host, server) in seen.iter().flat_map(Hosts::api_servers) {
+        let with =
+            server.client_certificate.map(|file| format!(" with `{file}`")).unwrap_or_default();
+        let urls = server.etcd_servers;
+        console.note(format!("The Kubernetes API server on `{host}` uses `{urls}`{with}."));
+    }
     let Some(path) = &args.out else { return console.print(&text) };
     if args.force {
         file::replace(path, &text, 0o666)?;

@@ -70,6 +70,15 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             let examined = source.examine(Some(&status.live)).await?;
             let (mut verdict, sites) =
                 (examined.verdict(&status.evidence()), examined.evidence.sites());
+            // An interrupted recovery has also stopped the API servers of the members that have yet to join.
+            if !sites.api_servers().is_empty()
+                && topology.is_some_and(|file| file.members.len() > status.live.members.len())
+            {
+                let mut all =
+                    HostSource { skips_unlisted: false, ..source }.facts(&status.live).await?;
+                all.0.retain(|site| site.member_id.is_none());
+                verdict.risks.extend(all.stopped_api_servers());
+            }
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
             status.check_advice(&examined.topology, Some((sites, &mut verdict)));

@@ -9,7 +9,6 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::url::Urls;
@@ -30,19 +29,6 @@ pub struct Survey {
     pub backup: Option<Backup>,
     /// The members that the operator has declared lost, by name or id.
     pub lost: BTreeSet<Name>,
-}
-
-/// What the hosts of the file's members show besides their disks. Only the driver `ssh` sees it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct HostStates {
-    /// The members whose hosts do not answer.
-    pub unreachable: BTreeSet<Name>,
-    /// The members whose etcd a unit or a kubelet may start at any moment.
-    pub supervised: BTreeSet<Name>,
-    /// The members whose etcd runs, but whose hosts can connect to none of the peers that their disks list.
-    pub cut_off: BTreeSet<Name>,
-    /// The quota in the settings of each host that has data.
-    pub quotas: BTreeMap<Name, Size>,
 }
 
 /// What a data directory holds, as `etcdplan inspect DIR` prints it.

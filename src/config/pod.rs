@@ -1,5 +1,6 @@
 //! The manifest of a static pod that runs etcd.
 
+pub(super) mod api_server;
 mod container;
 mod edit;
 pub(super) mod mount;

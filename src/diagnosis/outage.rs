@@ -14,7 +14,7 @@ mod split;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{HostReport, Hosts, Owner, RunState, Seen, Site};
@@ -87,18 +87,16 @@ impl HostEvidence {
             .filter_map(|(place, _)| Some(place.member.as_ref()?.id))
             .collect();
         let has_a_cause = faults.iter().any(|(_, fault)| !fault.is_vague());
+        let stopped = self.sites().stopped_api_servers().into_iter();
+        let mut risks: Vec<_> =
+            stopped.map(|it| Finding { severity: Severity::Error, ..it }).collect();
         // The choice of a side decides what every host needs.
         if let Some(split) = outage.split(&faults) {
-            return HostVerdict {
-                incidents: vec![split],
-                has_a_cause,
-                explained,
-                risks: Vec::new(),
-            };
+            return HostVerdict { incidents: vec![split], has_a_cause, explained, risks };
         }
         let is_quiet =
             |place: &&Place<'_>| faults.iter().all(|(other, _)| other.site != place.site);
-        let mut risks = outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>());
+        risks.extend(outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>()));
         risks.extend(outage.missing_member());
         let incidents = if faults.is_empty() {
             Vec::new()

@@ -1,11 +1,13 @@
 //! What a driver has found in the data directory of each member.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::cluster::member::Name;
-use crate::cluster::survey::{Disk, DiskState, HostStates};
+use crate::cluster::survey::{Disk, DiskState};
+use crate::evidence::hosts::ApiServer;
 use crate::evidence::v2::{Inspection, V2Keys};
 use crate::topology::Topology;
 
@@ -19,7 +21,29 @@ pub struct DiskInspections {
     pub failures: Vec<Finding>,
 }
 
+/// What the hosts of the file's members show besides their disks. Only the driver `ssh` sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostStates {
+    /// The members whose hosts do not answer.
+    pub unreachable: BTreeSet<Name>,
+    /// The members whose etcd a unit or a kubelet may start at any moment.
+    pub supervised: BTreeSet<Name>,
+    /// The members whose etcd runs, but whose hosts can connect to none of the peers that their disks list.
+    pub cut_off: BTreeSet<Name>,
+    /// The quota in the settings of each host that has data.
+    pub quotas: BTreeMap<Name, Size>,
+    /// The API server on the host of each member.
+    pub api_servers: BTreeMap<Name, ApiServer>,
+    /// The members whose hosts can run no static pod before `kubeadm join`.
+    pub awaiting_kubeadm: BTreeSet<Name>,
+}
+
 impl DiskInspections {
+    /// Notes an API server on the host of a member, as the driver `ssh` sees it.
+    pub fn add_api_server(&mut self, member: Name, server: ApiServer) {
+        self.hosts.api_servers.insert(member, server);
+    }
+
     /// Notes that the host of a member does not answer, as the driver `ssh` sees it.
     pub fn add_unreachable(&mut self, member: Name) {
         self.hosts.unreachable.insert(member);

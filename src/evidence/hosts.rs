@@ -1,6 +1,7 @@
 //! What was found on the hosts. `--check-hosts` adds this evidence to plans and recordings. It contains no
 //! secret, no file content and no digest of a file.
 
+mod api_server;
 mod boot;
 mod certificate;
 mod changes;
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::{MemberId, Name};
 
+pub use api_server::{ApiReadiness, ApiServer, ControlPlane};
 pub(crate) use boot::BootFacts;
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};

@@ -66,6 +66,9 @@ pub struct Intent {
     /// The names given to `--replace`. The steps do not show a name that had no old member.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) replace: BTreeSet<Name>,
+    /// The hosts whose API server this apply has seen ready.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) ready_api_servers: BTreeSet<String>,
 }
 
 /// Whether there are steps, and these change neither a member nor the cluster version.

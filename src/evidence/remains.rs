@@ -7,7 +7,8 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
-use crate::cluster::survey::{HostStates, Survey};
+use crate::cluster::survey::Survey;
+use crate::evidence::disks::HostStates;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::{StoredState, V2KeysReport};
 

@@ -10,8 +10,9 @@ use crate::base::url::Scheme;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::cluster::survey::{HostStates, second_cluster};
+use crate::cluster::survey::second_cluster;
 use crate::etcd::fault_of_key_pair;
+use crate::evidence::disks::HostStates;
 use crate::evidence::features::crosses;
 use crate::evidence::hosts::{Hosts, MemberChanges, Supervisor, variables};
 use crate::evidence::recording::{Evidence, Recording};
@@ -40,6 +41,7 @@ impl Machines {
             HostDriver::Ssh(ssh) => {
                 let review = review_probed_hosts(ssh, &self.secrets, plan, approved).await;
                 self.next_quotas.clone_from(&review.quotas);
+                self.control_plane.clone_from(&review.control_plane);
                 // Refuse now: the check for v2 keys uploads etcdplan to the hosts, which a refused plan does not need.
                 permit(if approved.is_some() { review.findings } else { review.with_diffs() })?
             }

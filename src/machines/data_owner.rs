@@ -4,8 +4,8 @@ use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::cluster::survey::{Disk, DiskState, HostStates};
-use crate::evidence::disks::DiskInspections;
+use crate::cluster::survey::{Disk, DiskState};
+use crate::evidence::disks::{DiskInspections, HostStates};
 use crate::evidence::v2::Inspection;
 use crate::plan::job::Job;
 
@@ -34,11 +34,13 @@ pub(super) fn collect(
     results: Vec<(Name, Result<Inspected, Finding>, HostStates)>,
 ) -> DiskInspections {
     let mut all = DiskInspections::default();
-    for (name, inspected, HostStates { unreachable, supervised, cut_off, quotas }) in results {
-        all.hosts.unreachable.extend(unreachable);
-        all.hosts.supervised.extend(supervised);
-        all.hosts.cut_off.extend(cut_off);
-        all.hosts.quotas.extend(quotas);
+    for (name, inspected, states) in results {
+        all.hosts.unreachable.extend(states.unreachable);
+        all.hosts.supervised.extend(states.supervised);
+        all.hosts.cut_off.extend(states.cut_off);
+        all.hosts.quotas.extend(states.quotas);
+        all.hosts.api_servers.extend(states.api_servers);
+        all.hosts.awaiting_kubeadm.extend(states.awaiting_kubeadm);
         match inspected {
             Ok(Inspected::NotPossible) => {}
             Ok(Inspected::Empty) => drop(all.inspections.insert(name, None)),

@@ -14,7 +14,7 @@ use std::fmt;
 
 use crate::base::text::Text;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::HostFacts;
+use crate::evidence::hosts::{ApiServer, HostFacts};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
@@ -133,6 +133,14 @@ impl Script {
 /// The shell functions that a probe calls.
 pub(super) fn probe_functions() -> String {
     Part::joined(&parts::PROBE)
+}
+
+/// A call of one function of `kubernetes/api_server.sh`.
+pub(super) fn for_api_server(function: &str, server: &ApiServer) -> String {
+    let functions =
+        Part::joined(&[Part::MemberData, Part::LockHost, Part::StopPod, Part::ApiServer]);
+    let manifests = shell_words::join(&server.manifests);
+    format!("ADDRESS={}\n{functions}\n{function} {manifests} </dev/null", quote(&server.address))
 }
 
 /// The assignments that the guards of a stop need, so that a probe can call them.

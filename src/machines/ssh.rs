@@ -1,5 +1,6 @@
 //! The driver `ssh`: it probes each host, decides on this machine, and sends scripts that only guard and act.
 
+mod api_server;
 mod etcd_access;
 mod host_program;
 mod inspect;

@@ -154,6 +154,9 @@ impl Document {
         if self.needs_run() {
             all.push("run the hooks of the file".to_owned());
         }
+        all.extend(
+            requires.api_servers.keys().map(|name| format!("stop the API server of {name}")),
+        );
         all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
         all
     }

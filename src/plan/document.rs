@@ -1,6 +1,6 @@
 //! The plan document: a [`Plan`], and what it requires of the program that performs it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 use schemars::JsonSchema;
@@ -11,7 +11,7 @@ use crate::base::json;
 use crate::cluster::member::Name;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::SettingsBase;
-use crate::evidence::hosts::{HostSection, MemberChanges};
+use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
 use crate::evidence::silence::Silence;
 use crate::plan::Plan;
@@ -95,6 +95,9 @@ pub(crate) struct Requirements {
     /// `--reboot`: each step of the kind `restart` reboots the host of its member, and writes no settings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reboot: Option<RebootMethod>,
+    /// The API servers on the hosts of these members are stopped first. Each is started once its member serves.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) api_servers: BTreeMap<Name, ApiServer>,
 }
 
 /// How the hosts are rebooted.
@@ -193,6 +196,7 @@ impl Document {
             scopes: Vec::new(),
             reboots: self.due_reboots(),
             replace: BTreeSet::new(),
+            ready_api_servers: BTreeSet::new(),
         }
     }
 }

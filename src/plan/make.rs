@@ -19,8 +19,8 @@ use crate::plan::purpose::Purpose;
 use crate::plan::recovery::{Means, stopped_members};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
-    bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence, failed_joins,
-    hooks, install_hook, less_tls, preflight, recovery, upgrade, warnings,
+    api_servers, bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence,
+    failed_joins, hooks, install_hook, less_tls, preflight, recovery, upgrade, warnings,
 };
 use crate::topology::{Hook, Topology};
 
@@ -45,6 +45,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     failed_joins::require_removal(&mut draft, request);
     hooks::require(&mut draft, &request.hooks, &seen.evidence);
     install_hook::require(&mut draft, &seen.evidence.installs);
+    api_servers::require(&mut draft, &seen.evidence.remains.hosts);
     // An unfinished apply cannot be finished before the quorum is back.
     if draft.purpose() != Purpose::Recovery {
         draft.add(notice);

@@ -4,6 +4,7 @@
 //! A learner that is added but cannot start blocks the next change. So all problems are found before the first
 //! step, and reported together.
 
+mod control_plane;
 pub(crate) mod emptiness;
 mod moves;
 mod peers;
@@ -23,7 +24,8 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
-    DataState, Drift, HostFacts, HostSection, Hosts, MemberChanges, SettingChange, Site, unchecked,
+    ControlPlane, DataState, Drift, HostFacts, HostSection, Hosts, MemberChanges, SettingChange,
+    Site, unchecked,
 };
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
@@ -45,6 +47,7 @@ pub(crate) struct Review {
     pub settings: Vec<MemberChanges>,
     /// The quota that each of them will run with, for the rule book.
     pub quotas: BTreeMap<Name, Size>,
+    pub control_plane: ControlPlane,
 }
 
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
@@ -70,7 +73,14 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
     review.findings.extend(reviewer.of_side_effects());
     review.findings.extend(reviewer.of_logs().err());
     review.findings.extend(set_aside::warnings(plan, &reviewer.jobs, hosts));
+    review.findings.extend(reviewer.effects_on_api_servers());
+    review.control_plane.api_servers = hosts.api_servers();
     for job in reviewer.jobs.iter().filter(|job| job.starts()) {
+        if let Some(join) = reviewer.facts(job).ok().and_then(|it| reviewer.kubeadm_join(job, it)) {
+            review.findings.push(reviewer.stop_for_kubeadm(job).unwrap_or_else(|| join.clone()));
+            review.control_plane.left_to_kubeadm.insert(job.member.clone(), join);
+            continue;
+        }
         let changes = match reviewer.facts_before(job) {
             Ok(facts) => {
                 let (facts, of_removed) = reviewer.without_removed_data(job, facts);
@@ -399,6 +409,8 @@ impl Reviewer<'_> {
 
 #[cfg(test)]
 mod container_tests;
+#[cfg(test)]
+mod control_plane_tests;
 #[cfg(test)]
 mod disk_tests;
 #[cfg(test)]

@@ -59,6 +59,11 @@ impl<'p> Effects<'p> {
         let plan = self.plan;
         let own = self.preparations.iter().filter(|(before, _)| before.id == step.id);
         let mut effects: Vec<_> = own.filter_map(|(_, work)| self.preparation(work)).collect();
+        let paused: Vec<_> = plan.paused_api_servers().map(|it| code(it.host)).collect();
+        if step.id == 1 && !paused.is_empty() {
+            let words = format!("first stops the Kubernetes API server on {}", paused.join(", "));
+            effects.push(Effect::new("first stops the API servers", words));
+        }
         let hooks = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot];
         effects.extend(hooks.into_iter().filter_map(|hook| self.hook(hook, step)));
         let alternative = alternatives::of_step(plan, step);
@@ -75,6 +80,10 @@ impl<'p> Effects<'p> {
         }
         effects.extend(self.departure(step));
         effects.extend(self.hook(Hook::AfterStart, step));
+        for paused in plan.paused_api_servers().filter(|paused| paused.starts_after == step.id) {
+            let words = format!("then starts the API server on {}", code(paused.host));
+            effects.push(Effect::new("then starts its API server", words));
+        }
         effects
     }
 

@@ -31,7 +31,7 @@ fn stake(code: &str) -> Stake {
         "W0338" | "W0346" | "W0348" | "W0480" | "W0481" | "W0482" | "W0486" | "W0488" | "W0489"
         | "W0490" | "W0491" | "W0513" | "W0544" => Stake::Data,
         // Writes stop, in this cluster or in another one.
-        "W0302" | "W0361" | "W0383" | "W0492" | "W0561" => Stake::Outage,
+        "W0302" | "W0361" | "W0383" | "W0492" | "W0561" | "W0571" | "W0574" => Stake::Outage,
         // An alarm or a lost quorum that does not block this plan.
         _ if code.starts_with("E03") => Stake::Outage,
         // A voter is missing, or may not come back.

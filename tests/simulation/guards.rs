@@ -4,7 +4,7 @@ use crate::operator::Life;
 use crate::story::Story;
 
 /// What the last line of a story prints.
-fn last_output(story: &str) -> String {
+pub fn last_output(story: &str) -> String {
     let story: Story = story.parse().unwrap();
     let (last, earlier) = story.lines.split_last().unwrap();
     let mut life = Life::new(&story);

@@ -1,5 +1,6 @@
 //! The nine laws as invariants. They are judged by the world's own state, and by what the command has shown.
 
+mod api_servers;
 mod effects;
 mod endings;
 mod exemptions;
@@ -61,6 +62,9 @@ pub enum Effect<'a> {
     Job(&'a Job),
     Reboot(&'a Job),
     Hook(&'a HookCall),
+    /// On this host.
+    StopApiServer(&'a str),
+    StartApiServer(&'a str),
     Key,
 }
 
@@ -104,6 +108,8 @@ struct CommandRecord {
     has_locked: bool,
     /// A second operator has acted while it was suspended.
     is_overtaken: bool,
+    /// The hosts whose API server was ready when this command restarted their member.
+    disturbed_api_servers: BTreeSet<u8>,
 }
 
 /// Whether a plan says that acknowledged writes are lost, or may be.
@@ -117,7 +123,9 @@ impl Effect<'_> {
     pub fn target(self) -> Target {
         match self {
             Self::Call(_) => Target::Call,
-            Self::Job(_) | Self::Reboot(_) => Target::Job,
+            Self::Job(_) | Self::Reboot(_) | Self::StopApiServer(_) | Self::StartApiServer(_) => {
+                Target::Job
+            }
             Self::Key => Target::Write,
             Self::Hook(call) => match call.hook {
                 Hook::Install | Hook::BeforeReboot => Target::Install,

@@ -17,6 +17,7 @@
 
 mod advice;
 mod aftermath;
+mod api_servers;
 mod coverage;
 mod generator;
 mod guards;

@@ -64,8 +64,12 @@ pub struct Life {
 
 impl Life {
     pub fn new(story: &Story) -> Self {
+        let mut world = World::new(&story.file);
+        if story.site.is_kubernetes {
+            world.add_api_servers();
+        }
         Self {
-            world: World::new(&story.file),
+            world,
             judge: Judge::default(),
             site: story.site.clone(),
             topology: Rc::new(load(&story.file, &story.site)),
@@ -395,7 +399,7 @@ impl Life {
         output.needs_replace = plan.still_needs_replace(output.done);
         let exit = ending.exit();
         output.standing = ending.aftermath.standing;
-        output.findings.extend(ending.aftermath.warning);
+        output.findings.extend(ending.aftermath.warnings);
         output.at_the_end = ending.result.map_or_else(|why| why, |outcome| outcome.findings);
         output.findings.splice(0..0, output.at_the_end.clone());
         Ok(exit)

@@ -32,6 +32,7 @@ fn simpler(story: &Story) -> Vec<Story> {
     (0..story.site.policies.len())
         .for_each(|place| add(&|story| _ = story.site.policies.remove(place)));
     add(&|story| files(story).for_each(|file| file.quota = Some(1)));
+    add(&|story| story.site.is_kubernetes = false);
     add(&|story| story.site.stops_slowly = false);
     add(&|story| story.site.has_idle_clients = false);
     add(&|story| files(story).flat_map(|file| &mut file.members).for_each(|it| it.has_tls = false));

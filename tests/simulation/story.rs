@@ -40,6 +40,8 @@ pub struct Site {
     pub stops_slowly: bool,
     /// Whether the clients stop writing at the first repair by hand.
     pub has_idle_clients: bool,
+    /// Whether each of the first hosts runs an API server that uses only the member there.
+    pub is_kubernetes: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Display, EnumString)]

@@ -2,6 +2,7 @@
 //!
 //! Raft is reduced to its result: a leader with a majority commits at once, on all members that run.
 
+pub mod api_servers;
 pub mod client;
 pub mod driver;
 mod facts;
@@ -100,6 +101,7 @@ pub struct Host {
     pub data: Option<Data>,
     /// What a recovery has renamed.
     pub aside: Option<Data>,
+    pub api_server: Option<api_servers::Pod>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -14,8 +14,8 @@ use crate::cluster::quorum::Standing;
 pub struct Aftermath {
     /// The standing after a run that has stopped early. Absent if the cluster could not be observed then.
     pub standing: Option<Standing>,
-    /// Names the members that went down although no step stops them, or says that ssh hides them all.
-    pub warning: Option<Finding>,
+    /// The members that went down although no step stops them, or that ssh hides, and what the API servers need.
+    pub warnings: Vec<Finding>,
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
@@ -25,7 +25,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Aftermath::default();
         }
         if !has_stopped_early {
-            return Aftermath { standing: None, warning: self.who_went_down() };
+            return Aftermath { standing: None, warnings: Vec::from_iter(self.who_went_down()) };
         }
         self.limits.interrupts.mark_unchanged();
         let look = tokio::select! {
@@ -41,10 +41,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Err(why) => {
                 let hidden = why.into_iter().find(|why| why.code == code::NO_TUNNEL);
                 let warning = hidden.map(|why| Finding { severity: Severity::Warning, ..why });
-                return Aftermath { standing: None, warning };
+                return Aftermath { standing: None, warnings: Vec::from_iter(warning) };
             }
         };
-        Aftermath { standing: Some(standing), warning: self.who_went_down() }
+        Aftermath { standing: Some(standing), warnings: Vec::from_iter(self.who_went_down()) }
     }
 
     fn who_went_down(&self) -> Option<Finding> {

@@ -6,6 +6,7 @@
 //!    └──────────────── do the chore <──────────────┘
 //! ```
 
+use crate::apply::session::api_servers::ApiServerState;
 use crate::apply::session::downgrade_conversions::Conversions;
 use crate::apply::session::evidence::{GatheredEvidence, StartQuestions};
 use crate::apply::session::hooks::HookState;
@@ -18,10 +19,12 @@ use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::Step;
+use crate::plan::api_servers::PausedApiServer;
 use crate::plan::document::Document;
 use crate::plan::hooks::takes_out_of_service;
 use crate::plan::preparation::{Preparation, Prepared};
 use crate::plan::progress::Progress;
+use crate::plan::purpose::Purpose;
 use crate::topology::Hook;
 
 /// Work that is no step of the plan.
@@ -37,6 +40,10 @@ pub(super) enum Chore<'p> {
     ReturnToService(LiveMember),
     /// Lets the operator hold the run before this action.
     Pause(Action),
+    StartApiServer(PausedApiServer<'p>),
+    StopApiServers,
+    /// Waits until the API servers that were ready are ready again.
+    AwaitApiServers(Action),
     /// Gathers the evidence that a start is judged by.
     GatherEvidence(StartQuestions),
     Prepare(Preparation),
@@ -66,6 +73,7 @@ pub(super) struct ChoreState {
     pub hooks: HookState,
     pub installs: InstallState,
     pub reboots: RebootState,
+    pub api_servers: ApiServerState,
 }
 
 /// The next chore before an action or, without one, at the end of the run. The hooks come last, so that a member is out
@@ -80,12 +88,16 @@ pub(super) fn next<'p>(
         Moment::forget_install,
         Moment::forget_removed,
         Moment::return_to_service,
+        Moment::start_api_server,
         // What the next action needs.
+        Moment::leave_to_kubeadm,
         Moment::refuse_unconverted,
         Moment::pause,
+        Moment::await_api_servers,
         Moment::end_unseen_downgrade,
         Moment::gather_evidence,
         Moment::prepare,
+        Moment::stop_api_servers,
         Moment::install,
         Moment::refuse_second_reboot,
         Moment::record_reboots,
@@ -138,6 +150,34 @@ impl<'p> Moment<'_, 'p> {
                 && self.action.is_none_or(|next| next.member != self.plan.name(member))
         };
         self.progress.seen.members.iter().find(is_due).cloned().map(Chore::ReturnToService)
+    }
+
+    fn start_api_server(&self) -> Option<Chore<'p>> {
+        let done = self.planned()?.id - 1;
+        self.state.api_servers.next_start(self.plan, done).map(Chore::StartApiServer)
+    }
+
+    fn leave_to_kubeadm(&self) -> Option<Chore<'p>> {
+        let add = self.action.filter(|action| matches!(action.op(), Op::AddLearner { .. }))?;
+        self.state.api_servers.known.left_to_kubeadm.get(&add.member).cloned().map(Chore::Refuse)
+    }
+
+    /// The repair of a member that does not serve waits for nothing.
+    fn await_api_servers(&self) -> Option<Chore<'p>> {
+        let (action, state) = (self.action?, &self.state.api_servers);
+        let is_due = !state.known.api_servers.is_empty()
+            && matches!(self.plan.purpose(), Purpose::Change | Purpose::Upkeep)
+            && (action.op().takes_down() || matches!(action.op(), Op::MoveLeader { .. }))
+            && self.progress.member(action)?.health == Health::Healthy
+            && state.ready_for.as_ref() != Some(action);
+        is_due.then(|| Chore::AwaitApiServers(action.clone()))
+    }
+
+    fn stop_api_servers(&self) -> Option<Chore<'p>> {
+        let is_due = self.plan.paused_api_servers().next().is_some()
+            && self.planned()?.id <= self.plan.first_start_of_restored()?.id
+            && !self.state.api_servers.has_stopped;
+        is_due.then_some(Chore::StopApiServers)
     }
 
     /// A run calls the hook `install` only after the conversion, so the record of that call is proof too.
@@ -228,10 +268,14 @@ impl<'p> Moment<'_, 'p> {
         is_due.then(|| Chore::CheckHost(step, member.clone()))
     }
 
-    /// The step of the next action, if it is one, and its member is listed.
+    /// The step of the next action, if it is one.
+    fn planned(&self) -> Option<&'p Step> {
+        self.plan.steps.iter().find(|step| Some(&step.action) == self.action)
+    }
+
+    /// The same with its member, if that is listed.
     fn step(&self) -> Option<(&'p Step, &LiveMember)> {
-        let action = self.action?;
-        self.plan.steps.iter().find(|step| step.action == *action).zip(self.progress.member(action))
+        self.planned().zip(self.progress.member(self.action?))
     }
 
     fn reboot(&self) -> Option<(&'p Step, &LiveMember)> {

@@ -80,6 +80,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.chores.prepared.hashed.clone_from(&earlier.hashed);
         }
         self.chores.conversions.0.extend(earlier.iter().flat_map(|intent| &intent.converted));
+        // Another file or kind of plan may be the repair of an API server, and must not wait for it.
+        if let Some(earlier) = &earlier
+            && earlier.topology_digest == own.topology_digest
+            && earlier.is_upkeep() == own.is_upkeep()
+        {
+            self.chores.api_servers.were_ready.extend(earlier.ready_api_servers.iter().cloned());
+        }
         let scope = self.plan.scope();
         let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
@@ -110,6 +117,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             converted: self.chores.conversions.0.clone(),
             scopes: self.record.continued.iter().cloned().chain([self.plan.scope()]).collect(),
             reboots: self.chores.reboots.record.clone(),
+            ready_api_servers: self.chores.api_servers.were_ready.clone(),
             replace: self.flags.replace.clone(),
             ..self.plan.intent(self.progress.restarts.done())
         };

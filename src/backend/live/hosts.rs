@@ -11,7 +11,7 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts;
+use crate::evidence::hosts::{self, ApiReadiness, ApiServer, ControlPlane};
 use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::machines::{Machines, Script};
@@ -39,6 +39,29 @@ impl Hosts for Machines {
 
     fn lacks_room_to_keep(&self, member: MemberId) -> bool {
         self.without_room.contains(&member)
+    }
+
+    fn control_plane(&self) -> ControlPlane {
+        self.control_plane.clone()
+    }
+
+    async fn ask_api_server(&self, host: &str, server: &ApiServer) -> ApiReadiness {
+        match self.on_api_server("ask", host, server).await.as_deref() {
+            Ok("200") => ApiReadiness::Ready,
+            // One that is starting answers 403 until it has read its roles.
+            Ok("401") => ApiReadiness::Unknown("it rejects anonymous requests".into()),
+            Ok("no client") => ApiReadiness::Unknown("its host lacks `curl`".into()),
+            Ok(_) => ApiReadiness::NotReady,
+            Err(why) => ApiReadiness::Unknown(why.message.as_str().into()),
+        }
+    }
+
+    async fn stop_api_server(&self, host: &str, server: &ApiServer) -> Result<(), Finding> {
+        self.on_api_server("stop", host, server).await.map(drop)
+    }
+
+    async fn start_api_server(&self, host: &str, server: &ApiServer) -> Result<bool, Finding> {
+        Ok(self.on_api_server("start", host, server).await? == "started")
     }
 
     async fn check_installed(&self, job: &Job) -> Result<(), Finding> {

@@ -31,8 +31,8 @@ pub(super) fn conclude(
             {
                 console.report(findings);
             }
+            console.report(&ending.aftermath.warnings);
             if ending.has_acted {
-                console.report(ending.aftermath.warning.as_slice());
                 say_how_to_continue(plan, progress, ending.aftermath.standing, args, console);
             } else {
                 console.note("Nothing was changed.");
@@ -52,7 +52,7 @@ pub(super) fn conclude(
         "is stopped and disabled"
     };
     console.note(state(plan, outcome.standing, if_destroyed));
-    console.report(ending.aftermath.warning.as_slice());
+    console.report(&ending.aftermath.warnings);
     print_outcome(plan, outcome, ending.has_acted, console)?;
     warn_of_the_lost(plan, console);
     name_new_cluster(plan, args, console);

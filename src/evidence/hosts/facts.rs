@@ -14,7 +14,7 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
 use crate::config::{NotUnderstood, Stored, Values};
 use crate::evidence::hosts::{
-    BootFacts, Listener, Readiness, Recreation, Starter, Supervisor, Unsupported,
+    ApiServer, BootFacts, Listener, Readiness, Recreation, Starter, Supervisor, Unsupported,
 };
 
 /// What a probe found for one member on one host.
@@ -74,6 +74,11 @@ pub(crate) struct HostFacts {
     pub has_io_log: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub boot: BootFacts,
+    #[serde(skip_serializing_if = "is_default")]
+    pub api_server: Option<ApiServer>,
+    /// Whether the host's kubelet exits at every start, because kubeadm has yet to configure it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub awaits_kubeadm: bool,
     pub readiness: Readiness,
 }
 

@@ -87,6 +87,23 @@ pub(crate) enum ManifestState {
     Absent,
 }
 
+impl ManifestState {
+    /// The name of a manifest while it is parked, as in `stop/static_pod.sh`.
+    pub(crate) fn parked(manifest: &str) -> String {
+        let (folder, name) = manifest.rsplit_once('/').unwrap_or(("", manifest));
+        format!("{folder}/.{name}.stopped")
+    }
+
+    /// The state of a file, and the path at which the kubelet would read it.
+    pub(crate) fn of_file(path: &str) -> (Self, String) {
+        let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+        match name.strip_prefix('.').and_then(|name| name.strip_suffix(".stopped")) {
+            Some(name) => (Self::Parked, format!("{folder}/{name}")),
+            None => (Self::Active, path.to_owned()),
+        }
+    }
+}
+
 /// Something that is certain to start etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

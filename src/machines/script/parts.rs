@@ -49,6 +49,7 @@ pub(super) enum Part {
     Probe,
     FindTools,
     Transfer,
+    ApiServer,
     // Never over ssh: these read settings in the shell.
     UnitSettings,
     PodManifests,
@@ -307,6 +308,7 @@ impl Part {
             Self::Probe => file!("discover/probe_over_ssh"),
             Self::FindTools => file!("recover/find_tools"),
             Self::Transfer => file!("move_data/transfer_over_ssh"),
+            Self::ApiServer => file!("kubernetes/api_server"),
             Self::UnitSettings => file!("discover/unit_settings"),
             Self::PodManifests => file!("discover/pod_manifests"),
             Self::OtherStartersByHand => file!("stop/other_starters_by_hand"),

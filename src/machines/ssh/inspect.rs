@@ -1,8 +1,9 @@
 //! Reads the data directory of a member by running `etcdplan inspect` on its host.
 
 use crate::base::finding::Finding;
-use crate::cluster::survey::{DiskState, HostStates};
+use crate::cluster::survey::DiskState;
 use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::disks::HostStates;
 use crate::evidence::hosts::DataState;
 use crate::evidence::v2::Inspection;
 use crate::machines::data_owner::Inspected;
@@ -20,6 +21,10 @@ impl SshDriver {
         let name = || job.member.clone();
         let probed = self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
         states.supervised.extend(probed.is_supervised().then(name));
+        states.api_servers.extend(probed.facts.api_server.clone().map(|server| (name(), server)));
+        if probed.facts.awaits_kubeadm && probed.has_only_a_kubelet() {
+            states.awaiting_kubeadm.insert(name());
+        }
         let Some(found) = self.read_data(job, &probed).await? else {
             return Ok(Inspected::Empty);
         };

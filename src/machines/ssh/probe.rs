@@ -7,6 +7,7 @@
 //! A new member inherits the settings of a peer. So there are two rounds: first all hosts are read in parallel,
 //! and then each host is checked against the settings that its member will get.
 
+mod api_server;
 mod boot;
 mod containers;
 mod credentials;

@@ -93,7 +93,7 @@ fn choose(
         if interrupted.has_other_health() || interrupted.rest().iter().any(is_too_late) {
             return instead(find_steps(now, &interrupted.with_restarts_left(request)));
         }
-        if interrupted.has_unrecorded_start(&fresh) {
+        if interrupted.has_unrecorded_start(&fresh, request) {
             return instead(fresh);
         }
         // The alarm would keep the interrupted plan from ever being recorded as finished.
@@ -103,7 +103,7 @@ fn choose(
     } else if !is_moving {
         let left = request.without_replacing(&interrupted.new_members());
         let rest = left.map_or(fresh, |left| find_steps(now, &left));
-        if interrupted.has_unrecorded_start(&rest) {
+        if interrupted.has_unrecorded_start(&rest, request) {
             return instead(rest);
         }
     }
@@ -317,14 +317,17 @@ impl Interrupted {
         matches!(step.op(), Op::Start { .. }) && health == Some(Health::Isolated)
     }
 
-    /// Whether the run has ended between a start and the record of its settings. Only the `fresh` plan has the restart
-    /// that makes those settings known.
-    fn has_unrecorded_start(&self, fresh: &Document) -> bool {
+    /// Whether the run has ended between a start and the record of its settings, or kubeadm has started a new member with
+    /// its own settings and version. Only the `fresh` plan has the restart that this member needs.
+    fn has_unrecorded_start(&self, fresh: &Document, request: &Request) -> bool {
         let done = self.plan.steps.iter().take(self.done);
         done.filter(|step| matches!(step.op(), Op::Start { .. })).any(|start| {
-            fresh
-                .steps_of(&start.action.member)
-                .any(|step| !fresh.changed_settings(step).is_empty())
+            let name = &start.action.member;
+            let is_asked = request.change().is_some_and(|it| it.members.restart.contains(name));
+            fresh.steps_of(name).any(|step| {
+                !fresh.changed_settings(step).is_empty()
+                    || (start.member_id.is_none() && step.op().restarts() && !is_asked)
+            })
         })
     }
 

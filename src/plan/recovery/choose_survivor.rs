@@ -33,7 +33,13 @@ pub(super) fn choose<'r>(roster: &'r Roster<'_>, in_place: bool) -> Result<Survi
     if let Some(backup) = &roster.survey.backup {
         let voters = in_file.filter(|(_, spec)| spec.role == Role::Voter);
         let (entry, spec) = voters
-            .min_by_key(|(entry, _)| (!entry.is_seen(), !entry.is_looked_at))
+            .min_by_key(|(entry, _)| {
+                (
+                    roster.hosts.awaiting_kubeadm.contains(&entry.name),
+                    !entry.is_seen(),
+                    !entry.is_looked_at,
+                )
+            })
             .ok_or_else(nothing)?;
         let (path, sha256) = (backup.path.clone(), backup.sha256.clone());
         return Ok(Survivor { member: entry, spec, from: Origin::Backup { path, sha256 } });

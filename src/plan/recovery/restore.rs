@@ -151,6 +151,9 @@ fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<
             let help =
                 "after the recovery, repair that host or replace its entry in the file, then: `etcdplan plan -f FILE`";
             warnings.push(because("its host cannot be reached").help(help));
+        } else if roster.hosts.awaiting_kubeadm.contains(name) {
+            let help = "after the recovery, this prints the commands for that: `etcdplan apply -f FILE`";
+            warnings.push(because("its host needs `kubeadm join`").help(help));
         } else if *role == Role::Learner && has_learner {
             let help =
                 "if `--max-learners` allows it, add the learner manually: `etcdctl member add --learner`";
@@ -172,7 +175,8 @@ mod tests {
     use crate::base::json;
     use crate::cluster::member::ClusterId;
     use crate::cluster::observation::Observation;
-    use crate::cluster::survey::{Backup, HostStates, ListedMember, Survey};
+    use crate::cluster::survey::{Backup, ListedMember, Survey};
+    use crate::evidence::disks::HostStates;
     use crate::evidence::recording::Recording;
     use crate::evidence::remains::Remains;
     use crate::plan::document::Document;

@@ -81,6 +81,13 @@ fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
 }
 
 fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
+    if start.facts.awaits_kubeadm {
+        return start
+            .refusal("the kubelet exits at every start, because `/etc/kubernetes/kubelet.conf` is missing")
+            .detail("`kubeadm init` and `kubeadm join` write that file")
+            .help("set up the kubelet as on the other members")
+            .into();
+    }
     let down = (!kubelet.runs).then(|| {
         start
             .refusal("the kubelet is not running, so the static pod cannot start")

@@ -72,7 +72,15 @@ impl File {
             self.line(&format!("    host: {fields}"));
         }
         match facts {
-            Some(Ok(facts)) => self.comment("    ", description(facts)),
+            Some(Ok(facts)) => {
+                if let Some(server) = &facts.api_server {
+                    self.comment(
+                        "    ",
+                        format!("this host's API server uses {}", server.etcd_servers),
+                    );
+                }
+                self.comment("    ", description(facts));
+            }
             Some(Err(why)) => self.warnings.push(unchecked(why)),
             None => {}
         }

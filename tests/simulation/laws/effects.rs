@@ -57,6 +57,8 @@ impl Judge {
                 self.before_action(&step.action, plan, world, site);
                 self.before_reboot(job, world);
             }
+            Effect::StopApiServer(host) => self.check_api_server_is_shown(host, plan),
+            Effect::StartApiServer(host) => self.before_api_server_starts(host, plan, world),
             Effect::Key => {}
         }
     }
@@ -68,6 +70,7 @@ impl Judge {
         let Some(step) = plan.steps.iter().find(|step| step.action == *action) else {
             return self.check_alternative(action, plan);
         };
+        self.check_api_servers_before(step, plan, world);
         if kind == StepKind::CancelDowngrade {
             self.before_cancel(plan, world);
         }

@@ -29,6 +29,7 @@ impl Judge {
             self.as_last_seen(world, |judge, world| judge.check_goal(plan, output, world));
         }
         self.check_reason_to_stop(output);
+        self.check_api_servers_after(plan, output, world);
         let cannot_restart = |(_, host): &(&ListedMember, &Host)| {
             host.is_installed_by_hook && host.process.is_some() && host.check_starts().is_err()
         };

@@ -21,6 +21,9 @@ impl Display for Story {
         if !self.site.policies.is_empty() {
             write!(f, " policy={}", joined(&self.site.policies, ","))?;
         }
+        if self.site.is_kubernetes {
+            f.write_str(" clients=kubernetes")?;
+        }
         if self.site.stops_slowly {
             f.write_str(" stops=slow")?;
         }
@@ -48,6 +51,7 @@ impl FromStr for Story {
                     site.policies = list.split(',').map(parsed).collect::<Result<_, _>>()?;
                 }
                 Some(("stops", "slow")) => site.stops_slowly = true,
+                Some(("clients", "kubernetes")) => site.is_kubernetes = true,
                 Some(("clients", "idle")) => site.has_idle_clients = true,
                 _ => file.push(word),
             }

@@ -8,9 +8,10 @@ use etcdplan::action::{HostTask, Origin};
 use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
-    BootId, DiskInspections, Document, GivenSettings, Hook, HookCall, HostFacts, HostReport, Hosts,
-    Inspected, Inspection, Job, JobKind, OnCopy, Purpose, Recording, Say, StoredState, V2Keys,
-    check_before_start, check_disks_are_empty, check_owner, review_findings,
+    ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Document, GivenSettings, Hook,
+    HookCall, HostFacts, HostReport, Hosts, Inspected, Inspection, Job, JobKind, OnCopy, Purpose,
+    Recording, Say, StoredState, V2Keys, check_before_start, check_disks_are_empty, check_owner,
+    review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
@@ -23,6 +24,7 @@ use etcdplan::url::Urls;
 use crate::laws::{Effect, warns_of_lost_writes};
 use crate::scene::{Failed, Scene, State};
 use crate::story::{Driver, HookKind, release};
+use crate::world::api_servers::Pod;
 use crate::world::{
     Data, HEARTBEAT, Host, NETWORK, Power, QUOTA, Replica, SECOND, Settings, Wal, World,
     host_number, in_effect,
@@ -382,7 +384,11 @@ impl Hosts for Machines {
 
     async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
         let mut all = DiskInspections::default();
+        let mut servers = self.control_plane().api_servers;
         for entry in &topology.members {
+            if let Some(server) = servers.remove(entry.address()) {
+                all.add_api_server(entry.name.clone(), server);
+            }
             match self.0.with(|state| state.world.inspect(entry.peer_urls.first_host())) {
                 Ok(found) => _ = all.inspections.insert(entry.name.clone(), found),
                 Err(failure) => {
@@ -430,6 +436,44 @@ impl Hosts for Machines {
 
     fn lacks_room_to_keep(&self, _: MemberId) -> bool {
         false
+    }
+
+    fn control_plane(&self) -> ControlPlane {
+        let api_servers = self.0.with(|state| state.world.api_servers());
+        ControlPlane { api_servers, ..ControlPlane::default() }
+    }
+
+    async fn ask_api_server(&self, host: &str, _: &ApiServer) -> ApiReadiness {
+        self.0.with(|state| {
+            let now = state.world.now;
+            match state.world.reach(host) {
+                Ok(host) if host.has_ready_api_server(now) => ApiReadiness::Ready,
+                Ok(_) => ApiReadiness::NotReady,
+                Err(why) => ApiReadiness::Unknown(why.message.as_str().into()),
+            }
+        })
+    }
+
+    async fn stop_api_server(&self, host: &str, _: &ApiServer) -> Result<(), Finding> {
+        let stop = |state: &mut State| {
+            state.world.reach(host).map(|host| host.api_server = Some(Pod::Stopped))
+        };
+        let done = self.0.effect(Effect::StopApiServer(host), PATIENCE, stop).await;
+        done.unwrap_or_else(|Failed| Err(failed("the program has failed")))
+    }
+
+    async fn start_api_server(&self, host: &str, _: &ApiServer) -> Result<bool, Finding> {
+        if self.0.with(|state| state.world.reach(host).map(|it| it.api_server))?
+            != Some(Pod::Stopped)
+        {
+            return Ok(false);
+        }
+        let start = |state: &mut State| {
+            state.world.reach(host)?.api_server = Some(Pod::RunsSince(state.world.now));
+            Ok(true)
+        };
+        let done = self.0.effect(Effect::StartApiServer(host), PATIENCE, start).await;
+        done.unwrap_or_else(|Failed| Err(failed("the program has failed")))
     }
 
     async fn check_installed(&self, job: &Job) -> Result<(), Finding> {

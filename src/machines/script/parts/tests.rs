@@ -5,9 +5,9 @@ use super::*;
 use crate::base::url::Urls;
 use crate::cluster::action::{DataLocation, HostTask};
 use crate::cluster::member::ClusterId;
-use crate::evidence::hosts::{Kubelet, ManifestState};
+use crate::evidence::hosts::{ApiServer, Kubelet, ManifestState};
 use crate::machines::script::host::ContainerMaker;
-use crate::machines::script::{FileWrite, Script, probe_functions};
+use crate::machines::script::{FileWrite, Script, for_api_server, probe_functions};
 
 /// Every job that runs over ssh, with a unit, a static pod and a container.
 fn over_ssh() -> Vec<(Job, Host)> {
@@ -56,12 +56,14 @@ fn scripts_over_ssh_pass_shellcheck() {
         over_ssh().into_iter().map(|(job, host)| Script::over_ssh(&job, &host).to_string());
     // The probe has the guards' functions without their variables, and calls none that needs one.
     let probe = format!("# shellcheck disable=SC2153\n{}", probe_functions());
+    let api_server = for_api_server("stop", &server_with("/pods/api.yaml"));
+    let api_server = format!("# shellcheck disable=SC2153\n{api_server}");
     let transfers = over_ssh().into_iter().take(3).map(|(job, host)| {
         format!("BLOCK=1 OWNER=etcd LISTING=\n{}", Script::of_transfer(&job, &host, "leave"))
     });
     let reboot =
         over_ssh().pop().map(|(job, host)| Script::reboot_over_ssh(&job, &host).to_string());
-    for script in scripts.chain(transfers).chain(reboot).chain([probe]) {
+    for script in scripts.chain(transfers).chain(reboot).chain([probe, api_server]) {
         let mut shellcheck = Command::new("shellcheck");
         shellcheck.args(["--shell=sh", "--severity=warning", "-"]);
         let mut child = shellcheck.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -109,4 +111,21 @@ fn the_program_test_does_not_judge_what_etcd_may_read() {
 as_etcd() { env PATH="$0:$PATH" "$@"; }; readable test"#;
     let output = Command::new("sh").args(["-c", &script]).arg(folder.path()).output().unwrap();
     assert_eq!(output.stdout, b"readable\n");
+}
+
+fn server_with(manifest: &str) -> ApiServer {
+    ApiServer { manifests: vec![manifest.to_owned()], ..ApiServer::default() }
+}
+
+#[test]
+fn the_start_of_an_api_server_overwrites_no_manifest() {
+    let folder = tempfile::tempdir().unwrap();
+    let manifest = &format!("{}/it's $a.yaml", folder.path().display());
+    let script = &for_api_server("start", &server_with(manifest));
+    let start = || Command::new("sh").args(["-c", script]).output().unwrap().stdout;
+    for parked in ["first", "second"] {
+        std::fs::write(ManifestState::parked(manifest), parked).unwrap();
+        assert_eq!((start(), start()), (b"started\n".to_vec(), Vec::new()));
+        assert_eq!(std::fs::read_to_string(manifest).unwrap(), "first");
+    }
 }

@@ -65,6 +65,13 @@ databases() {
 
 kubelets() {
   grep -lsx kubelet /proc/[0-9]*/comm | while read -r name; do encoded arguments "${name%comm}cmdline"; done
+  # kubeadm's packages start the kubelet with a file that only `kubeadm init` or `join` writes. It then exits at once, so
+  # a process proves nothing.
+  if [ -d /etc/kubernetes ] && [ ! -e /etc/kubernetes/kubelet.conf ] && [ ! -e /etc/kubernetes/bootstrap-kubelet.conf ]; then
+    case $(systemctl show --property ExecStart kubelet.service) in
+    *KUBELET_KUBECONFIG_ARGS* | */etc/kubernetes/kubelet.conf*) echo unjoined ;;
+    esac
+  fi
 }
 
 # The files of the units that may have to do with etcd.

@@ -5,11 +5,11 @@ use crate::evidence::hosts::{
     HostFacts, ManifestState, RunningEtcd, Supervisor, Unsupported, variables,
 };
 use crate::evidence::{debug_log, secret_values};
-use crate::machines::ssh::probe::Target;
 use crate::machines::ssh::probe::find_supervisor_and_data::FoundMember;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse::{RawDirectory, RawProcess};
+use crate::machines::ssh::probe::{Target, api_server, kubelet};
 
 const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
 
@@ -21,6 +21,7 @@ impl Inventory<'_> {
             resolved: self.resolved.clone(),
             lacking: self.lacking.clone(),
             has_io_log: self.has_io_log,
+            awaits_kubeadm: self.awaits_kubeadm,
             ..HostFacts::default()
         };
         let Some(data) = self.directories.get(&found.directories) else { return facts };
@@ -64,6 +65,10 @@ impl Inventory<'_> {
             settings: self.running(process, facts.stored.as_ref(), &wanted),
             is_supervised: own.is_some_and(|own| supervises(own, process)),
         });
+        let mut client_urls: Vec<_> = target.entry.iter().flat_map(|it| &it.client_urls).collect();
+        client_urls.extend(target.member.iter().flat_map(|member| &member.client_urls));
+        let manifests = kubelet::manifests(&self.kubelets, &self.files);
+        facts.api_server = api_server::find(&manifests, &facts, &client_urls);
         redact(&mut facts, &wanted);
         facts
     }

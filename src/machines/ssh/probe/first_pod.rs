@@ -12,7 +12,7 @@ use crate::machines::ssh::probe::readiness::listed;
 impl Inventory<'_> {
     /// Whether the host has a kubelet, and nothing that is meant to run etcd.
     pub(super) fn awaits_a_pod(&self) -> bool {
-        !self.kubelets.is_empty()
+        (!self.kubelets.is_empty() || self.awaits_kubeadm)
             && self.processes.is_empty()
             && !self.installations.iter().any(Installation::is_for_etcd)
     }

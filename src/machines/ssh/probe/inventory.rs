@@ -47,6 +47,8 @@ pub(super) struct Inventory<'a> {
     pub processes: Vec<RawProcess>,
     /// The command line of each kubelet that runs.
     pub kubelets: Vec<Vec<String>>,
+    /// See `HostFacts::awaits_kubeadm`.
+    pub awaits_kubeadm: bool,
     pub engines: Engines,
     pub files: Files,
     pub installations: Vec<Installation>,
@@ -108,6 +110,7 @@ impl<'a> Inventory<'a> {
                 .iter()
                 .map(|kubelet| kubelet.words("arguments"))
                 .collect(),
+            awaits_kubeadm: answers.to(&Topic::Kubelets).get("unjoined").is_some(),
             units: units.iter().flat_map(parse::units).collect(),
             engines: Engines::parse(answers.to(&Topic::Engines), &processes),
             processes,

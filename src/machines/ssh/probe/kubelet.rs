@@ -15,9 +15,6 @@ const USUAL_CONFIGURATION: &str = "/var/lib/kubelet/config.yaml";
 /// k3s and RKE2 write their manifests anew, so those are never edited.
 const MANAGED: &str = "/var/lib/rancher/*/agent/pod-manifests/*";
 
-/// The suffix of a stopped member's manifest. That name also begins with a dot (`stop/static_pod.sh`).
-const PARKED: &str = ".stopped";
-
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Configuration {
@@ -39,47 +36,52 @@ pub(super) fn folder(kubelets: &[Vec<String>], files: &Files) -> Option<String> 
     folder.map(|folder| folder.trim_end_matches('/').to_owned())
 }
 
-/// The kubelet reads every file in its folder whose name has no leading dot, even a backup copy.
+/// A file that the kubelet reads, or would read if it were not parked.
+pub(super) struct Manifest<'a> {
+    pub path: String,
+    pub state: ManifestState,
+    pub text: &'a str,
+    pub is_managed: bool,
+}
+
+/// The kubelet reads every file in its folder whose name has no leading dot, even a backup copy. Those come first.
+pub(super) fn manifests<'a>(kubelets: &[Vec<String>], files: &'a Files) -> Vec<Manifest<'a>> {
+    let folder =
+        Files::literal(&folder(kubelets, files).unwrap_or_else(|| USUAL_FOLDER.to_owned()));
+    let managed: BTreeSet<_> = files.matching(MANAGED).iter().map(|file| &file.path).collect();
+    let every_file = format!("{folder}/*");
+    let mut all = Vec::<Manifest<'_>>::new();
+    for pattern in [&*every_file, &folder, &ManifestState::parked(&every_file), MANAGED] {
+        for file in files.matching(pattern) {
+            let (state, path) = ManifestState::of_file(&file.path);
+            if let Some(text) = &file.text
+                && all.iter().all(|earlier| earlier.path != path)
+            {
+                all.push(Manifest { path, state, text, is_managed: managed.contains(&file.path) });
+            }
+        }
+    }
+    all
+}
+
 pub(super) fn pods(
     kubelets: &[Vec<String>],
     templates: &[Template],
     files: &Files,
 ) -> Vec<Installation> {
-    let folder =
-        Files::literal(&folder(kubelets, files).unwrap_or_else(|| USUAL_FOLDER.to_owned()));
-    let managed: BTreeSet<_> = files.matching(MANAGED).iter().map(|file| &file.path).collect();
-    let patterns =
-        [format!("{folder}/*"), folder.clone(), format!("{folder}/.*{PARKED}"), MANAGED.to_owned()];
-    let (mut pods, mut seen) = (Vec::new(), BTreeSet::new());
-    for file in patterns.iter().flat_map(|pattern| files.matching(pattern)) {
-        let (path, state) = match unparked(&file.path) {
-            Some(path) => (path, ManifestState::Parked),
-            None => (file.path.clone(), ManifestState::Active),
-        };
-        if let Some(text) = file.text.as_ref().filter(|_| seen.insert(path.clone())) {
-            let is_managed = managed.contains(&file.path);
-            pods.extend(Installation::pod(&path, text, state, is_managed, files));
-        }
+    let present = manifests(kubelets, files);
+    let mut pods = Vec::new();
+    for Manifest { path, state, text, is_managed } in &present {
+        pods.extend(Installation::pod(path, text, *state, *is_managed, files));
     }
     for template in templates {
         if let Template::Pod { manifest, text } = template
-            && !seen.contains(manifest)
+            && present.iter().all(|other| other.path != *manifest)
         {
             pods.extend(Installation::pod(manifest, text, ManifestState::Absent, false, files));
         }
     }
     pods
-}
-
-/// Where a stopped member's manifest is.
-pub(in crate::machines::ssh) fn parked(manifest: &str) -> String {
-    let (folder, name) = manifest.rsplit_once('/').unwrap_or(("", manifest));
-    format!("{folder}/.{name}{PARKED}")
-}
-
-fn unparked(path: &str) -> Option<String> {
-    let (folder, name) = path.rsplit_once('/')?;
-    Some(format!("{folder}/{}", name.strip_prefix('.')?.strip_suffix(PARKED)?))
 }
 
 fn configured(text: &str) -> Option<String> {
@@ -89,7 +91,8 @@ fn configured(text: &str) -> Option<String> {
         .filter(|path| !path.is_empty())
 }
 
-fn flag<'a>(arguments: &'a [String], name: &str) -> Option<&'a str> {
+/// The last value of a flag, as Kubernetes' programs parse it.
+pub(super) fn flag<'a>(arguments: &'a [String], name: &str) -> Option<&'a str> {
     let next = arguments.iter().skip(1).map(Some).chain([None]);
     let values = arguments.iter().zip(next).filter_map(|(word, next)| {
         let rest = word.strip_prefix("--")?.strip_prefix(name)?;

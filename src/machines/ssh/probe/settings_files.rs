@@ -7,7 +7,7 @@ use crate::machines::script::FileWrite;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::target::Target;
-use crate::machines::ssh::probe::{Probed, kubelet, text};
+use crate::machines::ssh::probe::{Probed, text};
 
 impl Probed<'_> {
     /// The files with these changes, in the order in which they are written.
@@ -68,7 +68,7 @@ impl Inventory<'_> {
             {
                 *old = (*state != ManifestState::Absent).then(|| text.clone());
                 if *state != ManifestState::Active {
-                    edit.path = kubelet::parked(manifest);
+                    edit.path = ManifestState::parked(manifest);
                 }
             }
         }

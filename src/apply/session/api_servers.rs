@@ -1,0 +1,251 @@
+//! What a run does for Kubernetes' API servers. `around_each_step.rs` says when.
+//!
+//! A recovery stops and starts them. Only their hosts record that, so a run that continues repeats both, which is safe.
+//! Any other plan takes no member down while an API server that was ready is not. Its intent records which ones were.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::apply::operator::Operator;
+use crate::apply::run::out_of_time;
+use crate::apply::run_loop::Environment as _;
+use crate::apply::session::Session;
+use crate::backend::{Backend, Hosts as _};
+use crate::base::amount::TimeSpan;
+use crate::base::finding::{Finding, Severity, code};
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, Role};
+use crate::evidence::hosts::{ApiReadiness, ApiServer, ControlPlane};
+use crate::plan::api_servers::PausedApiServer;
+use crate::plan::document::Document;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a recovery waits for the API servers at its end. One that was broken before never gets ready.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// What a run knows about the API servers. Each is named by its host.
+#[derive(Debug, Default)]
+pub(super) struct ApiServerState {
+    /// What the check of the hosts has found, with the stops and starts since.
+    pub known: ControlPlane,
+    /// Those that this change has seen ready.
+    pub were_ready: BTreeSet<String>,
+    /// The last action before which all of those were ready.
+    pub ready_for: Option<Action>,
+    /// Whether this run has tried to stop those that its plan names.
+    pub has_stopped: bool,
+    /// Those that it has tried to start.
+    started: BTreeSet<String>,
+    /// Those that the operator knows it does not wait for.
+    skipped: BTreeSet<String>,
+    /// What the operator must know at the end.
+    warnings: Vec<Finding>,
+}
+
+impl ApiServerState {
+    /// An API server that is to start once this many steps are done.
+    pub(super) fn next_start<'p>(
+        &self,
+        plan: &'p Document,
+        done: usize,
+    ) -> Option<PausedApiServer<'p>> {
+        plan.paused_api_servers()
+            .find(|it| it.starts_after <= done && !self.started.contains(it.host))
+    }
+
+    /// What is left to the operator, however the run has ended.
+    pub(super) fn left_to_do(&self) -> Vec<Finding> {
+        self.known.stopped().chain(self.warnings.iter().cloned()).collect()
+    }
+
+    fn note(&mut self, paused: PausedApiServer<'_>, is_stopped: bool) {
+        let server = ApiServer { is_stopped, ..paused.server.clone() };
+        self.known.api_servers.insert(paused.host.to_owned(), server);
+    }
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// A host that fails here does not hold up the recovery.
+    pub(super) async fn stop_api_servers(&mut self) -> Result<(), Finding> {
+        Box::pin(self.confirm_lock()).await?;
+        self.chores.api_servers.has_stopped = true;
+        self.history.has_acted = true;
+        let all: Vec<_> = self.plan.paused_api_servers().collect();
+        for paused in &all {
+            self.tell(format!("stopping the API server on `{}`", paused.host))?;
+            // A stop whose answer is lost may have worked.
+            self.chores.api_servers.note(*paused, true);
+        }
+        let hosts = self.backend.hosts();
+        let results =
+            join_all(all.iter().map(|it| hosts.stop_api_server(it.host, it.server))).await;
+        for (paused, result) in all.iter().zip(results) {
+            let Err(why) = result else { continue };
+            let message = format!("the API server on `{}` was not stopped", paused.host);
+            self.tell(format!("{message}, and the recovery goes on"))?;
+            let warning =
+                Finding::warning("W0572", message).detail(why.message).details(why.details);
+            let help = "if it still runs, it serves outdated objects; restart it there: `sudo pkill kube-apiserver`";
+            self.chores.api_servers.warnings.push(warning.help(help));
+        }
+        Ok(())
+    }
+
+    /// After a failure, the other members still join. The end of the run reports it.
+    pub(super) async fn start_api_server(
+        &mut self,
+        paused: PausedApiServer<'_>,
+    ) -> Result<(), Finding> {
+        Box::pin(self.confirm_lock()).await?;
+        let PausedApiServer { host, server, .. } = paused;
+        self.chores.api_servers.started.insert(host.to_owned());
+        match self.backend.hosts().start_api_server(host, server).await {
+            Ok(true) => {
+                self.history.has_acted = true;
+                self.chores.api_servers.note(paused, false);
+                self.tell(format!("started the API server on `{host}`"))?;
+            }
+            // It runs already, or the operator has moved its manifest elsewhere.
+            Ok(false) => {
+                self.chores
+                    .api_servers
+                    .known
+                    .api_servers
+                    .retain(|at, it| at != host || !it.is_stopped);
+            }
+            Err(why) => {
+                self.chores.api_servers.note(paused, true);
+                self.chores
+                    .api_servers
+                    .warnings
+                    .push(Finding { severity: Severity::Warning, ..why });
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits before an action takes a member down. Its own API server need not be ready: the action may be its repair.
+    pub(super) async fn await_api_servers_before(&mut self, action: Action) -> Result<(), Finding> {
+        let own = self.progress.member(&action).map(|it| self.plan.topology.place_of(it).host);
+        self.await_api_servers(own.as_deref(), self.limits.step_timeout).await?;
+        self.chores.api_servers.ready_for = Some(action);
+        Ok(())
+    }
+
+    /// Starts the API servers whose members serve. A complete run then waits for them.
+    pub(super) async fn end_api_servers(&mut self, is_complete: bool) -> Result<(), Finding> {
+        while let Some(due) = self.chores.api_servers.next_start(self.plan, self.history.steps_done)
+            && !self.limits.is_aborted()
+            && (is_complete || !self.lock.may_be_lost())
+        {
+            self.start_api_server(due).await?;
+        }
+        if is_complete && self.plan.paused_api_servers().next().is_some() {
+            self.end_recovery().await
+        } else if is_complete && !self.chores.api_servers.were_ready.is_empty() {
+            self.await_api_servers(None, self.limits.step_timeout).await
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn end_recovery(&mut self) -> Result<(), Finding> {
+        let state = &mut self.chores.api_servers;
+        let is_stopped = |host| state.known.api_servers.get(host).is_some_and(|it| it.is_stopped);
+        if let Some(left) = self.plan.paused_api_servers().find(|paused| is_stopped(paused.host)) {
+            let message = format!("the API server on `{}` was not started", left.host);
+            return Err(Finding::error("E0573", message).help("run the same command again"));
+        }
+        let waited =
+            self.await_api_servers(None, self.limits.step_timeout.min(START_TIMEOUT)).await;
+        let warnings = &mut self.chores.api_servers.warnings;
+        warnings.extend(waited.err().map(|why| Finding { severity: Severity::Warning, ..why }));
+        warnings.push(
+            Finding::warning("W0576", "Kubernetes' controllers may remember objects that no longer exist")
+                .help("restart kube-controller-manager and kube-scheduler on each control-plane host: `sudo pkill kube-controller; sudo pkill kube-scheduler`")
+                .help("restart the kubelet on every node: `sudo systemctl restart kubelet`")
+                .help("restart the controllers that run as pods, such as operators and CoreDNS"),
+        );
+        Ok(())
+    }
+
+    async fn await_api_servers(
+        &mut self,
+        except: Option<&str>,
+        limit: Duration,
+    ) -> Result<(), Finding> {
+        let began = self.now();
+        let mut awaited = BTreeSet::new();
+        loop {
+            let mut late = self.late_api_servers().await;
+            late.retain(|host| Some(host.as_str()) != except);
+            let waited = self.now().saturating_sub(began);
+            for host in late.difference(&awaited) {
+                self.say(format!("waiting for the API server on `{host}` to be ready"));
+            }
+            for host in &(&awaited - &late) & &self.chores.api_servers.were_ready {
+                let time = TimeSpan::rounded(waited);
+                self.say(format!("the API server on `{host}` is ready after {time}"));
+            }
+            let Some(host) = late.first() else { return Ok(()) };
+            if *self.limits.interrupts.borrow() > 0 {
+                return Err(Finding::error(code::INTERRUPTED, "interrupted")
+                    .help("run it again to continue"));
+            } else if self.limits.deadline.time_left(&*self.etcd) == Some(Duration::ZERO) {
+                return Err(out_of_time());
+            } else if waited >= limit {
+                return Err(self.not_ready(host, limit));
+            }
+            awaited = late;
+            self.rest(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Asks the API servers whose members serve, and returns those that should be ready and are not.
+    async fn late_api_servers(&mut self) -> BTreeSet<String> {
+        let voters = self.progress.seen.members.iter().filter(|it| it.role == Role::Voter);
+        let serving = voters.filter(|member| member.health == Health::Healthy);
+        let known = &self.chores.api_servers.known.api_servers;
+        let servers =
+            serving.filter_map(|it| known.get_key_value(&self.plan.topology.place_of(it).host));
+        let hosts = self.backend.hosts();
+        let answers = servers
+            .filter(|(_, server)| !server.is_stopped)
+            .map(async |(host, server)| (host.clone(), hosts.ask_api_server(host, server).await));
+        let mut late = BTreeSet::new();
+        for (host, answer) in BTreeMap::from_iter(join_all(answers).await) {
+            let state = &mut self.chores.api_servers;
+            let is_starting = answer == ApiReadiness::NotReady && state.started.contains(&host);
+            if answer == ApiReadiness::Ready {
+                state.were_ready.insert(host);
+            } else if is_starting || state.were_ready.contains(&host) {
+                late.insert(host);
+            } else if state.skipped.insert(host.clone()) {
+                let why = if let ApiReadiness::Unknown(why) = &answer {
+                    why
+                } else {
+                    "it was not ready before"
+                };
+                self.say(format!("not waiting for the API server on `{host}`: {why}"));
+            }
+        }
+        late
+    }
+
+    fn not_ready(&self, host: &str, limit: Duration) -> Finding {
+        let message = format!("the API server on `{host}` is not ready after {}", TimeSpan(limit));
+        let finding = Finding::error("E0574", message).help(
+            "read its log on that host: `sudo sh -c 'tail /var/log/pods/*/kube-apiserver/*.log'`",
+        );
+        if self.plan.is_recovery() {
+            return finding;
+        }
+        finding
+            .detail("it was ready earlier in this change, so no other member is taken down")
+            .help("if the change has broken it, undo the change in the file, and apply that")
+            .help("to continue without it, move its manifest out of the kubelet's folder")
+    }
+}

@@ -1,0 +1,27 @@
+//! The manifest of a static pod that runs Kubernetes' API server.
+
+use crate::config::Mount;
+use crate::config::disk_overlay::file_name;
+use crate::config::pod::container::command_line;
+use crate::config::text::yaml::{Node, YamlDocument};
+
+/// The container that runs `kube-apiserver`.
+pub(crate) struct ApiServerPod {
+    pub arguments: Vec<String>,
+    pub mounts: Vec<Mount>,
+}
+
+impl ApiServerPod {
+    /// `None`: the manifest runs something else.
+    pub(crate) fn read(text: &str) -> Option<Self> {
+        let document = YamlDocument::read_with_aliases(text).ok()?;
+        let spec = document.root.get("spec")?;
+        spec.list("containers").iter().find_map(|container| {
+            let mut words = command_line(container).filter_map(Node::text);
+            (file_name(words.next()?) == "kube-apiserver").then(|| Self {
+                arguments: words.map(str::to_owned).collect(),
+                mounts: Mount::of_container(spec, container),
+            })
+        })
+    }
+}

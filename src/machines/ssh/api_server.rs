@@ -1,0 +1,28 @@
+//! Works on Kubernetes' API server over ssh.
+
+use std::time::Duration;
+
+use crate::base::finding::Finding;
+use crate::evidence::hosts::ApiServer;
+use crate::machines::script::for_api_server;
+use crate::machines::{HostDriver, Machines};
+
+/// Longer than any wait in the script.
+const LIMIT: Duration = Duration::from_secs(60);
+
+impl Machines {
+    /// Calls `ask`, `stop` or `start` of `api_server.sh`, and returns the last line of its output.
+    pub(crate) async fn on_api_server(
+        &self,
+        verb: &str,
+        host: &str,
+        server: &ApiServer,
+    ) -> Result<String, Finding> {
+        let failed = Finding::error("E0573", format!("cannot {verb} the API server on `{host}`"));
+        let HostDriver::Ssh(ssh) = &self.driver else { return Err(failed) };
+        ssh.client.recent.forget();
+        let script = for_api_server(verb, server);
+        let call = Box::pin(ssh.client.start(host, &script, LIMIT, failed)).await?;
+        Ok(call.lines().await?.pop().unwrap_or_default())
+    }
+}
