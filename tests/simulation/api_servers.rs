@@ -1,6 +1,11 @@
 //! Runs beside Kubernetes' API servers. The laws judge them too; these tests are about what spans two commands.
 
+use etcdplan::internal::Exit;
+
 use crate::guards::last_output;
+use crate::operator::Life;
+use crate::world::SECOND;
+use crate::world::api_servers::Pod;
 
 const CLUSTER: &str = "cluster m1 m2 m3 version=3.6 clients=kubernetes";
 
@@ -35,4 +40,24 @@ fn a_recovery_starts_the_api_servers_wherever_it_was_killed() {
 fn a_recovery_that_only_starts_members_stops_nothing() {
     let printed = last_output(&format!("{CLUSTER}\ncrash 2\ncrash 3\nrecover"));
     assert!(!printed.contains("API server") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+/// A pipeline that retries must not break one API server after the other.
+#[test]
+fn an_api_server_that_stays_unready_stops_the_change_until_a_help_is_followed() {
+    let mut life = Life::new(&CLUSTER.parse().unwrap());
+    let run = |life: &mut Life, lines: &str| {
+        lines.lines().for_each(|line| life.live(&line.parse().unwrap()));
+        life.last.clone().unwrap().1
+    };
+    run(&mut life, "file m1 m2 m3 version=3.6 heartbeat=120\napply --restart all --until 1");
+    life.world.host(2).api_server = Some(Pod::RunsSince(100_000 * SECOND));
+    for _ in 0..2 {
+        let output = run(&mut life, "apply --restart all");
+        assert!(output.mentions("`10.0.0.2` is not ready after") && !output.has_acted);
+    }
+    let undone = run(&mut life.clone(), "file m1 m2 m3 version=3.6\napply --restart m2");
+    assert_eq!(undone.exit, Some(Exit::Done));
+    life.world.host(2).api_server = None;
+    assert_eq!(run(&mut life, "apply --restart all").exit, Some(Exit::Done));
 }

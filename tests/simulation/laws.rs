@@ -108,7 +108,8 @@ struct CommandRecord {
     has_locked: bool,
     /// A second operator has acted while it was suspended.
     is_overtaken: bool,
-    /// The hosts whose API server was ready when this command restarted their member.
+    /// The hosts whose API server was ready when the command began, and those of them whose member it has restarted.
+    ready_api_servers: BTreeSet<u8>,
     disturbed_api_servers: BTreeSet<u8>,
 }
 
@@ -144,7 +145,10 @@ impl Judge {
             .iter()
             .flat_map(|(&host, state)| state.defects.keys().map(move |&kind| Fault { kind, host }))
             .collect();
-        self.command = CommandRecord { had_alarm, defects, ..CommandRecord::default() };
+        let ready = world.hosts.iter().filter(|(_, host)| host.has_ready_api_server(world.now));
+        let ready_api_servers = ready.map(|(number, _)| *number).collect();
+        self.command =
+            CommandRecord { had_alarm, defects, ready_api_servers, ..CommandRecord::default() };
     }
 
     pub fn struck_by(&mut self, blow: Blow, world: &World) {

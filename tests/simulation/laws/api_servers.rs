@@ -19,7 +19,8 @@ impl Judge {
     pub(super) fn before_api_server_starts(&mut self, host: &str, plan: &Document, world: &World) {
         self.check_api_server_is_shown(host, plan);
         let own = &world.hosts[&host_number(host)];
-        let has_old_data = own.data.iter().any(|data| data.replica.cluster != plan.goal().id);
+        let newest = world.newest().map_or(0, |replica| replica.generation).max(1);
+        let has_old_data = own.data.iter().any(|data| data.replica.generation < newest);
         let how = "an API server starts beside a member of the old cluster";
         self.require(own.process.is_none() || !has_old_data, Law::RightTarget, how);
     }
@@ -45,7 +46,7 @@ impl Judge {
                 }
                 let is_late = self.has_late_api_server(Some(own), world);
                 self.require(!is_late, Law::DoneMeansSeen, "a second API server loses its member");
-                if world.hosts[&own].has_ready_api_server(world.now) {
+                if self.command.ready_api_servers.contains(&own) {
                     self.command.disturbed_api_servers.insert(own);
                 }
             }
