@@ -1,5 +1,6 @@
 //! The types of etcd's flags from 3.4 to 3.7, and how Go reads their values.
 
+use crate::base::url::Url;
 use crate::base::version::Version;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,6 +136,11 @@ fn is_url(text: &str) -> bool {
     }
 }
 
+/// `checkBindURLs` in `embed/config.go`. A URL with a placeholder does not parse.
+fn has_name(url: &str) -> bool {
+    Url::parse(url.trim()).is_ok_and(|url| url.has_host_name() && !url.host().contains(':'))
+}
+
 /// What a flag takes, if etcd exits on this value.
 pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Option<&'static str> {
     let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
@@ -151,6 +157,9 @@ pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Opt
         ),
         (FlagType::Duration, _) => {
             (nanoseconds(value).is_some(), "a duration such as `500ms`, `30s` or `24h`")
+        }
+        (FlagType::Urls, _) if flag.starts_with("listen-") && value.split(',').any(has_name) => {
+            (false, "a list of URLs with IP addresses: etcd cannot listen on a host name")
         }
         (FlagType::Urls, _) => {
             (value.split(',').all(is_url), "a list of URLs such as `http://127.0.0.1:2381`")

@@ -96,6 +96,8 @@ mod tests {
             ("log-level", "warn", "warning"),
             ("tls-min-version", "TLS1.2", "1.2"),
             ("listen-metrics-urls", "unix://a", "http://10.0.0.1"),
+            ("listen-metrics-urls", "http://localhost:1", "http://127.0.0.1:1,http://etcd1:1"),
+            ("listen-client-http-urls", "http://${address}:1", "https://etcd1.example:1"),
             ("grpc-keepalive-timeout", "1.5s", "20"),
             ("auto-compaction-retention", "1", "1d"),
             ("listen-metrics-urls", "http://[::1]:1", "0.0.0.0:2381"),

@@ -1,5 +1,7 @@
 //! How a member's settings differ from what the topology file asks for.
 
+use std::net::IpAddr;
+
 use crate::base::url::{Url, Urls};
 use crate::config::{Key, Stored, Values};
 use crate::evidence::hosts::HostFacts;
@@ -61,11 +63,25 @@ impl Drift {
 /// `host.env` of an entry, with its name and address filled in.
 pub(crate) fn variables(entry: &MemberSpec) -> Values {
     let variables = entry.host.env.iter().map(|(name, value)| {
-        let value = value.replace("${name}", &entry.name).replace("${address}", entry.address());
+        let mut value = value.replace("${name}", &entry.name);
+        if name.starts_with("ETCD_LISTEN_") {
+            value = with_listen_address(&value, entry);
+        }
+        let value = value.replace("${address}", entry.address());
         // A line break would start another setting.
         (Key::from_variable(name), value.lines().collect::<Vec<_>>().join(" "))
     });
     variables.collect()
+}
+
+/// etcd listens only on IP addresses, and `host.address` is often a name that only ssh knows.
+fn with_listen_address(urls: &str, entry: &MemberSpec) -> String {
+    let advertised = entry.peer_urls.iter().chain(&entry.client_urls).map(Url::host);
+    let mut hosts = [entry.address()].into_iter().chain(advertised);
+    let usable = hosts.find(|host| *host == "localhost" || host.parse::<IpAddr>().is_ok());
+    let Some(host) = usable else { return urls.to_owned() };
+    let host = if host.contains(':') { format!("//[{host}]:") } else { format!("//{host}:") };
+    urls.replace("//${address}:", &host).replace("//[${address}]:", &host)
 }
 
 /// Whether a process that listens on `present` serves `wanted`.

@@ -142,3 +142,16 @@ fn a_running_etcd_vouches_only_for_its_own_values() {
     bed.stored(3).get_mut("ETCD_MAX_WALS").unwrap().value = "6k".into();
     bed.assert_finds("must be a whole number");
 }
+
+#[test]
+fn a_listen_url_gets_an_ip_address() {
+    for (address, host) in [("alias", "10.0.0.3"), ("10.9.0.3", "10.9.0.3"), ("fd::3", "[fd::3]")] {
+        let mut bed = Bed::restart();
+        bed.ask_for("ETCD_LISTEN_METRICS_URLS", "http://${address}:2381");
+        bed.ask_for("FILE", "${address}.crt");
+        bed.topology.members[2].host.address = address.into();
+        let values = crate::evidence::hosts::variables(&bed.topology.members[2]);
+        assert_eq!(values["ETCD_LISTEN_METRICS_URLS"], format!("http://{host}:2381"));
+        assert_eq!(values["FILE"], format!("{address}.crt"));
+    }
+}
