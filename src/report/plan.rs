@@ -1,6 +1,6 @@
 //! Builds the report of a plan, or of a failure to make one.
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::quorum::Standing;
@@ -40,7 +40,7 @@ pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Repor
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),
         facts: facts.into_iter().chain(change).chain(state).collect(),
-        headline: headline(plan.summary, plan.applyable),
+        headline: headline_with_loss(plan),
         notes: notes.chain(outage(plan).map(Text::from)).collect(),
         findings,
         sections: sections.flatten().collect(),
@@ -99,6 +99,15 @@ pub(super) const NO_CHANGES: &str = "No changes.";
 // These must not read like `No changes.`, nor begin like a finding, which scripts search for.
 pub(super) const REFUSED: &str = "The plan is refused, and cannot be applied.";
 const FAILED: &str = "Failed: there is no plan to apply.";
+
+/// The counts of members would let a roll-back pass for a restart. They stay first, for the tools that read them.
+fn headline_with_loss(plan: &Document) -> Text {
+    let counts = headline(plan.summary, plan.applyable);
+    if plan.applyable && plan.findings.iter().any(|it| code::BACK_TO_BACKUP.contains(&&*it.code)) {
+        return format!("{} You lose all writes after the backup.", counts.as_str()).into();
+    }
+    counts
+}
 
 /// Other tools match on `No changes.` and `Plan: …`.
 pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {

@@ -43,7 +43,8 @@ fn a_cluster_is_created_once_and_rolled_back() {
     let backup =
         fs::read_dir(stage.folder.path().join("backups")).unwrap().next().unwrap().unwrap();
     let recover = format!("recover -f test.yaml --backup {} -o back.json", backup.path().display());
-    assert!(stage.run(&format!("{recover} --allow-outage"), 0).contains("you lose 1 revision"));
+    let plan = stage.run(&format!("{recover} --allow-outage"), 0);
+    assert!(plan.contains("you lose 1 revision") && plan.contains("destroy. You lose all writes"));
     // A nightly job overwrites the backup: the cluster goes on serving.
     let planned = fs::read(backup.path()).unwrap();
     etcdctl(&stage, 2, &format!("snapshot save {}", backup.path().display()));

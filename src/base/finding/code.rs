@@ -58,6 +58,8 @@ pub(crate) const WORK_LEFT: &str = "W0423";
 pub(crate) const OUT_OF_SERVICE: &str = "W0424";
 /// The hook `install` may have left an etcd that has not run yet.
 pub(crate) const UNTRIED_INSTALL: &str = "W0425";
+/// A roll-back or a restore discards the writes after its backup.
+pub(crate) const BACK_TO_BACKUP: [&str; 2] = ["W0480", "W0482"];
 /// A member has other settings than the file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// A certificate is not for the client URL.

@@ -21,7 +21,7 @@ use crate::plan::{Step, assumed_health};
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 
 /// By how much a new cluster raises its revisions, so that no watcher goes back in time.
-const REVISIONS: u64 = 1_000_000_000;
+pub(super) const REVISIONS: u64 = 1_000_000_000;
 
 /// Plans a new cluster: one member restores the remaining data, and the others join as new members. `serving` is the
 /// cluster that a roll-back replaces.
@@ -91,7 +91,7 @@ pub(super) fn propose(
 
     let mut warnings = what_may_be_lost(roster);
     if let Some(lacks) = warnings.first_mut().filter(|_| serving.is_some()) {
-        *lacks = roll_back::warning(remains.revisions());
+        *lacks = roll_back::warning(remains);
     }
     warnings.extend(data_was_put_aside(roster, seed));
     warnings.extend(left_out);
