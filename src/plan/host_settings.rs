@@ -12,9 +12,12 @@ pub(crate) mod sync;
 use std::collections::BTreeSet;
 
 use crate::base::version::Version;
+use crate::cluster::member::{Health, Role};
 use crate::cluster::op::Op;
 use crate::config::{Key, Mount, Syntax, Values};
-use crate::evidence::hosts::{HostFacts, SettingChange, Supervisor, image_version, variables};
+use crate::evidence::hosts::{
+    HostFacts, Hosts, SettingChange, Supervisor, image_version, variables,
+};
 use crate::evidence::secret_values;
 use crate::plan::job::Job;
 
@@ -32,6 +35,7 @@ pub(crate) const CLUSTER_STATE: Key = Key::named("ETCD_INITIAL_CLUSTER_STATE");
 /// The `failureThreshold` of a new member's startup probe: one day, at one probe every 10 seconds. A learner
 /// never reports ready, so kubeadm's default would kill it after 24 failures.
 const STARTUP_FAILURES: u32 = 8640;
+const KUBEADM_STARTUP_FAILURES: u32 = 24;
 
 /// The settings that a member needs for a start. An empty value removes a setting.
 #[derive(Clone, Debug)]
@@ -102,10 +106,23 @@ impl StartSettings {
         changes.collect()
     }
 
+    /// A voter no longer needs the startup probe of a learner, which would hide a hanging start for a day. It gets the
+    /// longest probe of its peers. No start depends on this, so a plan without it is not stale.
+    pub(crate) fn restore_startup_probe(&mut self, job: &Job, facts: &HostFacts, hosts: &Hosts) {
+        let failures = |facts: &HostFacts| startup_failures(&facts.settings()?);
+        let votes =
+            job.live.iter().any(|it| it.role == Role::Voter && it.health == Health::Healthy);
+        if job.op().restarts() && votes && failures(facts) == Some(STARTUP_FAILURES) {
+            let all = hosts.0.iter().filter_map(|site| failures(site.facts().ok()?));
+            let usual = all.filter(|failures| *failures < STARTUP_FAILURES).max();
+            let usual = usual.unwrap_or(KUBEADM_STARTUP_FAILURES);
+            self.values.insert(Key::STARTUP_FAILURES, usual.to_string());
+        }
+    }
+
     fn add_container_settings(&mut self, job: &Job, facts: &HostFacts) {
         let effective = self.effective(facts);
-        let failures =
-            effective.get(&Key::STARTUP_FAILURES).and_then(|value| value.parse::<u32>().ok());
+        let failures = startup_failures(&effective);
         if job.is_new() && failures.is_some_and(|failures| failures < STARTUP_FAILURES) {
             self.values.insert(Key::STARTUP_FAILURES, STARTUP_FAILURES.to_string());
         }
@@ -120,6 +137,10 @@ impl StartSettings {
             self.values.insert(Key::IMAGE, image_for(image, version, present));
         }
     }
+}
+
+fn startup_failures(values: &Values) -> Option<u32> {
+    values.get(&Key::STARTUP_FAILURES)?.parse().ok()
 }
 
 /// Whether the host is already configured for a member at these peer URLs, in a way that cannot bootstrap a new

@@ -320,7 +320,8 @@ impl Reviewer<'_> {
         let entry = job.entry.as_ref().filter(|_| job.arrives());
         let model = entry
             .and_then(|entry| SettingsSource::choose(entry, &plan.topology, &plan.base, hosts));
-        let wanted = StartSettings::new(job, facts, model.as_ref());
+        let mut wanted = StartSettings::new(job, facts, model.as_ref());
+        wanted.restore_startup_probe(job, facts, hosts);
         let (mut values, mut changes) = (wanted.effective(facts), wanted.changes(facts));
         if plan.reboots_hosts() {
             (values, changes) = (facts.settings().unwrap_or_default(), Vec::new());

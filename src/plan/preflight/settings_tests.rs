@@ -155,3 +155,17 @@ fn a_listen_url_gets_an_ip_address() {
         assert_eq!(values["FILE"], format!("{address}.crt"));
     }
 }
+
+#[test]
+fn a_restart_puts_the_startup_probe_back() {
+    let (mut bed, probe) = (Bed::restart().with_pods(), "startupProbe.failureThreshold");
+    (1..=3).for_each(|number| bed.store(number, probe, "8640"));
+    assert_eq!(bed.written(), [format!("{probe}=24")]);
+    bed.store(1, probe, "60");
+    assert_eq!(bed.written(), [format!("{probe}=60")]);
+    // A saved plan that lacks this change still applies.
+    let saved = review(&bed.plan(), &bed.hosts, Some(&[]));
+    assert!(saved.findings.is_empty() && saved.settings.is_empty());
+    bed.requests.restart.clear();
+    assert!(bed.written().is_empty() && bed.findings().is_empty());
+}
