@@ -134,6 +134,7 @@
 //! | | Why is a member down, and what is the remedy? | `diagnosis/outage/main_cause.rs`, `diagnosis/outage/remedy.rs` |
 //! | | Which change of members was left half done? | `diagnosis/outage/membership.rs` |
 //! | | Does data have writes that the cluster lacks? | `evidence/hosts/own_writes.rs`; `storage/histories.rs` compares |
+//! | | What differs with kubeadm or kubespray? | `evidence/hosts/kubeadm.rs`, `plan/preflight/installers.rs` |
 //! | | Does a start lower TLS? | `plan/less_tls.rs` |
 //! | | Who are the members if none answers? | `evidence/hosts/stored_members.rs` |
 //! | | How does a new host inherit settings? | `plan/host_settings/inheritance.rs` |

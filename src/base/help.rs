@@ -60,7 +60,7 @@ pub(crate) enum Program {
 }
 
 /// The helps that the program itself must recognize, to drop them or to word them for another reader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, strum::Display)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter, strum::Display, strum::IntoStaticStr)]
 pub(crate) enum Remedy {
     #[strum(to_string = "free space: `etcdplan apply -f FILE --free-space`")]
     FreeSpace,
@@ -72,6 +72,18 @@ pub(crate) enum Remedy {
     LookElsewhere,
     #[strum(to_string = "name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`")]
     NameKeyPair,
+    #[strum(
+        to_string = "renew the certificate at the same path: etcd reloads it at each TLS handshake"
+    )]
+    RenewInPlace,
+    #[strum(to_string = "renew the certificate; if it is new, check the clock of the host")]
+    RenewOnHost,
+    #[strum(
+        to_string = "renew it on that member; if it should be valid, check this machine's clock"
+    )]
+    RenewOnMember,
+    #[strum(to_string = "renew it")]
+    RenewOwn,
 }
 
 impl Remedy {

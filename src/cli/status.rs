@@ -52,10 +52,12 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         }
         let examined = async { examine(cluster.clone()?, topology, args.check_data).await }.await;
         let mut status = match examined {
-            Err(why) if login.hosts && why.iter().all(hosts::may_be_outage) => {
+            Err(mut why) if login.hosts && why.iter().all(hosts::may_be_outage) => {
                 let examined = source.examine(None).await?;
-                let (verdict, evidence) =
+                let (mut verdict, evidence) =
                     (examined.verdict(&Evidence::default()), examined.evidence);
+                let incidents = verdict.incidents.iter_mut().map(|it| &mut it.finding);
+                evidence.sites().adapt_help(incidents.chain(&mut verdict.risks).chain(&mut why));
                 print_only_hosts(
                     &HostStatus::of_entries(&evidence.sites()),
                     verdict,
@@ -81,6 +83,8 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             }
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
+            let own = status.findings.iter_mut().chain(&mut status.warnings);
+            sites.adapt_help(own.chain(&mut verdict.risks));
             status.check_advice(&examined.topology, Some((sites, &mut verdict)));
             warn_of_hosts(&status.hosts, verdict.risks, console);
         } else {

@@ -1,6 +1,7 @@
 //! Why members are down, and which running members would not come back. This is pure: recorded evidence gives the same
 //! verdict as the hosts.
 
+mod callers;
 mod fault;
 mod last_words;
 mod log_patterns;
@@ -98,6 +99,9 @@ impl HostEvidence {
             |place: &&Place<'_>| faults.iter().all(|(other, _)| other.site != place.site);
         risks.extend(outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>()));
         risks.extend(outage.missing_member());
+        risks.splice(0..0, outage.foreign_members());
+        risks.splice(0..0, self.sites().api_certificates());
+        risks.extend(outage.rejected_clients());
         let incidents = if faults.is_empty() {
             Vec::new()
         } else {
@@ -137,7 +141,10 @@ pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Findin
     let file = PlanInput { topology, exists: true, evidence: &Evidence::default() };
     let HostVerdict { incidents, risks, .. } = evidence.verdict(file);
     let certain = risks.into_iter().filter(super::needs_action);
-    incidents.into_iter().map(|incident| incident.finding).chain(certain).collect()
+    let mut all: Vec<_> =
+        incidents.into_iter().map(|incident| incident.finding).chain(certain).collect();
+    evidence.sites().adapt_help(&mut all);
+    all
 }
 
 type Faults<'a> = Vec<(&'a Place<'a>, Fault)>;

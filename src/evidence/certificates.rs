@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::{date, seconds};
 use crate::base::finding::Finding;
+use crate::base::help::Remedy;
 use crate::base::json::is_default;
 use crate::base::text::Text;
 use crate::base::url::Url;
@@ -259,14 +260,10 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
     members.dedup();
     let (what, help) = match first.kind {
         Kind::Server | Kind::Peer => {
-            let help =
-                "renew the certificate at the same path: etcd reloads it at each TLS handshake";
+            let help = Remedy::RenewInPlace.into();
             (format!("the {} certificate of {}", first.kind, members.join(", ")), help)
         }
-        Kind::Client => {
-            let help = "renew it";
-            ("the client certificate".to_owned(), help)
-        }
+        Kind::Client => ("the client certificate".to_owned(), Remedy::RenewOwn.into()),
         Kind::Ca if first.validity.expires < now => ("a CA certificate".to_owned(), AFTER_THE_CA),
         Kind::Ca => {
             let help = "add a new CA to the trusted files, restart all members, then renew their certificates";

@@ -1,5 +1,7 @@
 //! Reads the errors of a member's last start from the end of its log.
 
+mod callers;
+
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
@@ -7,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::amount::seconds;
 use crate::base::text::Text;
 use crate::evidence::secret_values;
+
+pub(crate) use callers::Callers;
 
 /// How many messages are kept. A member that lacks its peers repeats a handful of them.
 const KEPT: usize = 8;
@@ -286,11 +290,11 @@ fn time_of(stamp: &str) -> Option<i64> {
 
 /// `--log-format console` has the time, the level, the caller and the message between tabs, and the rest as JSON.
 fn structured(line: &str) -> Option<JsonLine> {
-    let [_, level, _, msg, ref rest @ ..] = line.split('\t').collect::<Vec<_>>()[..] else {
+    let [ts, level, _, msg, ref rest @ ..] = line.split('\t').collect::<Vec<_>>()[..] else {
         return serde_json::from_str(line).ok();
     };
     let rest: JsonLine = serde_json::from_str(&rest.concat()).unwrap_or_default();
-    Some(JsonLine { level: level.to_owned(), msg: msg.to_owned(), ..rest })
+    Some(JsonLine { level: level.to_owned(), msg: msg.to_owned(), ts: ts.into(), ..rest })
 }
 
 #[cfg(test)]

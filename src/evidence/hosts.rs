@@ -1,6 +1,7 @@
 //! What was found on the hosts. `--check-hosts` adds this evidence to plans and recordings. It contains no
 //! secret, no file content and no digest of a file.
 
+mod api_certificate;
 mod api_server;
 mod boot;
 mod certificate;
@@ -9,6 +10,7 @@ mod container;
 mod disks;
 mod drift;
 mod facts;
+mod kubeadm;
 mod last_start;
 mod own_writes;
 mod readiness;

@@ -6,6 +6,7 @@
 
 mod control_plane;
 pub(crate) mod emptiness;
+mod installers;
 mod moves;
 mod peers;
 pub(crate) mod reboots;
@@ -56,6 +57,7 @@ pub(super) fn add_to(draft: &mut Draft, sites: Hosts, review: Review, sync: &Set
     // `--sync-settings` refuses a host that was not seen, so the warning about that host would repeat it.
     findings.retain(|found| sync.refusals.iter().all(|refusal| refusal.message != found.message));
     draft.add(findings.into_iter().chain(sync.refusals.iter().cloned()));
+    sites.adapt_help(&mut draft.plan.findings);
     draft.requires.exact_settings = sync.is_asked && !settings.is_empty();
     draft.hosts = Some(HostSection { sites, settings });
 }
@@ -106,12 +108,14 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
             review.settings.push(MemberChanges { member, host, data_dir, changes });
         }
     }
+    review.findings.extend(reviewer.of_installer(&review.settings));
     // An unreachable host is reported only once, with the highest severity that applies.
     review.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let mut reported = BTreeSet::new();
     review
         .findings
         .retain(|finding| reported.insert((finding.message.clone(), finding.details.clone())));
+    hosts.adapt_help(&mut review.findings);
     review
 }
 
@@ -416,6 +420,8 @@ mod control_plane_tests;
 mod disk_tests;
 #[cfg(test)]
 mod fixture;
+#[cfg(test)]
+mod installer_tests;
 #[cfg(test)]
 mod listener_tests;
 #[cfg(test)]

@@ -130,6 +130,8 @@ impl Checkup {
         for finding in self.findings.iter_mut().chain(&mut self.warnings) {
             finding.help.retain(|help| !Help::from(help).offers("doctor"));
         }
+        let all = self.findings.iter_mut().chain(&mut self.warnings);
+        evidence.sites().adapt_help(all.chain(self.unanswered.iter_mut().flatten()));
         Self { causes: incidents, hosts: Some(evidence), ..self }
     }
 

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use crate::base::amount::{date, seconds};
 use crate::base::finding::Finding;
+use crate::base::help::Remedy;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::certificates::{AFTER_THE_CA, Certificates, NextStart, Validity};
 use crate::evidence::peer_certificates::Lack;
@@ -103,7 +104,7 @@ fn refusal(member: &LiveMember, faults: Vec<(&LiveMember, String)>) -> Finding {
     let message = format!("{member} would not be able to rejoin: a peer certificate is not valid");
     Finding::refusal("E0360", message)
         .details(faults.collect::<BTreeSet<_>>())
-        .help("renew the certificate at the same path: etcd reloads it at each TLS handshake")
+        .help(Remedy::RenewInPlace)
 }
 
 fn ca_has_expired(member: &LiveMember, ca: &Validity) -> Finding {

@@ -237,3 +237,19 @@ fn a_member_that_is_listed_at_localhost_keeps_its_tls() {
     assert!(told.contains("the peer URL `https://10.77.0.12:2380`"), "{told}");
     assert!(!told.contains("write `http` "), "{told}");
 }
+
+#[test]
+fn members_of_another_cluster_need_no_entry() {
+    for (incident, stop) in [("static-pods.typo", "sudo mv /"), ("debian.stopped", "disable --now")]
+    {
+        let mut evidence = recorded(incident);
+        evidence["evidence"]["reports"][0]["lastStart"]["callers"] =
+            json!({ "foreign": [["aa", "b1"]], "connected": ["10.77.0.13", "10.77.0.19"] });
+        let told = problems(&evidence);
+        assert!(told.contains("runs on `10.77.0.19`\n") && told.contains(stop), "{told}");
+        // A host that was read is reported once.
+        evidence["evidence"]["reports"][1]["facts"]["data"]["owner"] =
+            json!({ "cluster": "aa", "member": "b1" });
+        assert!(!problems(&evidence).contains("W0790"));
+    }
+}

@@ -4,6 +4,7 @@ use super::Fault;
 use super::last_words::last_words;
 use super::log_patterns::cause_in;
 use crate::base::finding::{Finding, code};
+use crate::base::help::Remedy;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url};
 use crate::cluster::member::{Health, Name};
@@ -102,6 +103,8 @@ impl MemberOnHost<'_> {
         if let Some(mut finding) =
             distrust.collect::<Option<Vec<_>>>().and_then(|mut all| all.pop())
             && self.has_settings()
+            // An expired certificate needs no other CA.
+            && !found.iter().any(|it| it.finding.help.contains(&Remedy::RenewOnHost.into()))
         {
             finding.help = vec![FIT_THE_PEERS.into()];
             found.push(Obstacle { cause: Cause::Certificates, finding });

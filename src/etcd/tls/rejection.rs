@@ -5,6 +5,7 @@ use rustls::{AlertDescription as Alert, CertificateError as Reason};
 use super::Tls;
 use crate::base::amount::{date, now, seconds};
 use crate::base::finding::{Finding, code};
+use crate::base::help::Remedy;
 use crate::base::url::Url;
 
 impl Tls {
@@ -59,7 +60,7 @@ impl Tls {
             refusal("does not accept your client certificate"),
         );
         if own.expires < now {
-            finding.detail(format!("it expired at {}", date(own.expires))).help("renew it")
+            finding.detail(format!("it expired at {}", date(own.expires))).help(Remedy::RenewOwn)
         } else if now < own.begins {
             let evidence = format!("it is not valid before {}", date(own.begins));
             finding.detail(evidence).help("wait until then, or check the clock of its CA")
@@ -75,8 +76,6 @@ impl Tls {
 
 fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
     const NAME_THE_CA: &str = "name the CA that signed it: `--cacert`";
-    const RENEW: &str =
-        "renew it on that member; if it should be valid, check this machine's clock";
     let at =
         |time: &rustls::pki_types::UnixTime| date(time.as_secs().try_into().unwrap_or(i64::MAX));
     let cause = match reason {
@@ -89,7 +88,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         (
             Reason::ExpiredContext { .. } | Reason::NotValidYetContext { .. } | Reason::Expired,
             _,
-        ) => ("is not valid now", RENEW),
+        ) => ("is not valid now", Remedy::RenewOnMember.into()),
         (Reason::NotValidForName | Reason::NotValidForNameContext { .. }, _) => (
             "is for another name",
             "use a name or address that the certificate has, or add this endpoint's host to the certificate",

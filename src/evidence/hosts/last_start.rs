@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::evidence::etcd_log::EtcdLog;
+use crate::base::json::is_default;
+use crate::evidence::etcd_log::{Callers, EtcdLog};
 use crate::evidence::hosts::{Owner, Site};
 
 /// A member's host as it is now.
@@ -26,6 +27,8 @@ pub(crate) struct LastStart {
     pub is_retried: bool,
     /// Of a member that serves, only what it says of others, and only if one of them does not serve.
     pub log: EtcdLog,
+    #[serde(skip_serializing_if = "is_default")]
+    pub callers: Callers,
     /// Whether etcd could not open the database, as far as its header and its size show.
     pub is_database_damaged: bool,
     #[serde(skip_serializing_if = "Option::is_none")]

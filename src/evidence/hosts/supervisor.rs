@@ -220,6 +220,17 @@ impl Supervisor {
         }
     }
 
+    pub(crate) fn starter(&self) -> Option<Starter> {
+        match self {
+            Self::Unit(unit) => Some(Starter::Unit(unit.name.clone())),
+            Self::Kubelet(pod) => Some(Starter::Manifest(pod.manifest.clone())),
+            Self::Engine(Standalone { container, .. }) => {
+                Some(Starter::Container(container.engine, container.names.first()?.clone()))
+            }
+            Self::Unknown => None,
+        }
+    }
+
     /// The user that runs etcd.
     pub(crate) fn user(&self) -> &str {
         self.plain_unit().map_or("root", |unit| &unit.user)

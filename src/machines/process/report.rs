@@ -7,7 +7,7 @@ use std::path::Path;
 use super::{ProcessDriver, free_bytes};
 use crate::base::amount::{now, seconds};
 use crate::cluster::observation::Observation;
-use crate::evidence::etcd_log::EtcdLog;
+use crate::evidence::etcd_log::{Callers, EtcdLog};
 use crate::evidence::hosts::{
     DataDirectory, DataState, HostFacts, HostReport, LastStart, OpenFiles, RunState, RunningEtcd,
     Site,
@@ -36,7 +36,8 @@ impl ProcessDriver {
         let beside = |name| Path::new(&path).with_file_name(name);
         let process = process_in(&beside("etcd.pid"));
         let runs_at = process.and_then(|_| seconds(&now()));
-        let log = EtcdLog::read(&[end_of(&beside("etcd.log")).unwrap_or_default()], &[], runs_at);
+        let sources = [end_of(&beside("etcd.log")).unwrap_or_default()];
+        let log = EtcdLog::read(&sources, &[], runs_at);
         // Somebody may have started it without a pid file.
         let is_open = storage::is_in_use(path.as_ref());
         let run = match process {
@@ -68,6 +69,7 @@ impl ProcessDriver {
         let last_start = LastStart {
             state: run,
             log,
+            callers: runs_at.map(|now| Callers::read(&sources, now, "Z")).unwrap_or_default(),
             is_database_damaged: database.as_ref().is_some_and(DatabaseExcerpt::is_damaged),
             open_files: process.and_then(|(pid, _)| open_files(pid)),
             ..LastStart::default()

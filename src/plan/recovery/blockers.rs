@@ -168,6 +168,7 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
     each(roster, runs, |entry| {
         Finding::refusal("E0486", format!("`{}` runs, but is no longer a member", entry.name))
             .help("stop its process for good: `systemctl disable --now etcd`")
+            .help("if it is a static pod, move its manifest out of the kubelet's folder")
     })
 }
 

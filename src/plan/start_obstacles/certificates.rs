@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::Remedy;
 use crate::base::url::{Scheme, Url, Urls};
 use crate::config::{Credential, Key};
 use crate::evidence::hosts::{Certificate, FileState, KeyPair};
@@ -162,9 +163,7 @@ fn check_dates(start: &Start<'_>, setting: &str) -> Option<Finding> {
     let ((path, certificate), now) = (certificate(start, setting)?, start.facts.readiness.time?);
     let problem = if certificate.expires < now { "has expired" } else { "is not valid yet" };
     (!(certificate.begins..=certificate.expires).contains(&now)).then(|| {
-        start
-            .refusal(format!("the certificate `{path}` {problem}"))
-            .help("renew the certificate; if it is new, check the clock of the host")
+        start.refusal(format!("the certificate `{path}` {problem}")).help(Remedy::RenewOnHost)
     })
 }
 
@@ -209,9 +208,7 @@ fn check_client_usage(start: &Start<'_>) -> Option<Finding> {
 /// The certificate in the file that a setting names, and that file's path on the host.
 fn certificate<'a>(start: &Start<'a>, setting: &str) -> Option<(String, &'a Certificate)> {
     let path = start.facts.supervisor.host_path(start.get(setting)?)?;
-    let FileState::Certificate(certificate) = start.facts.readiness.files.get(&path)? else {
-        return None;
-    };
+    let certificate = start.facts.certificate_at(&path)?;
     Some((path, certificate))
 }
 

@@ -8,7 +8,7 @@ use crate::base::url::Scheme;
 use crate::cluster::member::Name;
 use crate::config::{Key, Values};
 use crate::evidence::certificates::AFTER_THE_CA;
-use crate::evidence::hosts::{Certificate, FileState, HostFacts};
+use crate::evidence::hosts::{Certificate, HostFacts};
 use crate::plan::host_settings::urls;
 use crate::plan::start_obstacles::Start;
 use crate::plan::start_obstacles::certificates::{PEER, PEER_CLIENT};
@@ -118,9 +118,7 @@ impl Peer<'_> {
 
     fn file(&self, setting: &str) -> Option<(String, &Certificate)> {
         let path = self.facts.supervisor.host_path(self.values.get(setting)?)?;
-        let FileState::Certificate(found) = self.facts.readiness.files.get(&path)? else {
-            return None;
-        };
+        let found = self.facts.certificate_at(&path)?;
         Some((path, found))
     }
 }

@@ -3,7 +3,7 @@
 use super::Faults;
 use crate::base::text::Text;
 use crate::diagnosis::outage::{Fault, Place};
-use crate::evidence::hosts::{Starter, Supervisor};
+use crate::evidence::hosts::Starter;
 use crate::plan::start_obstacles::Cause;
 
 /// Each command names its host.
@@ -23,14 +23,8 @@ fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
     let Some((facts, last)) = place.seen.filter(|_| fault.has_foreign_data()) else {
         return Vec::new();
     };
-    let (host, container) = (&place.site.host, facts.supervisor.container());
-    let starter = match &facts.supervisor {
-        Supervisor::Unit(unit) => Some(Starter::Unit(unit.name.clone())),
-        Supervisor::Kubelet(pod) => Some(Starter::Manifest(pod.manifest.clone())),
-        Supervisor::Engine(_) | Supervisor::Unknown => container
-            .and_then(|own| Some(Starter::Container(own.engine, own.names.first()?.clone()))),
-    };
-    let stop = match starter {
+    let host = &place.site.host;
+    let stop = match facts.supervisor.starter() {
         Some(starter @ Starter::Manifest(_)) => {
             format!("on that host: {}", starter.how_to_disable())
         }

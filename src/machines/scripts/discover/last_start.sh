@@ -72,6 +72,13 @@ log_in_file() {
   tail -n $LINES_READ "$1" | messages
 }
 
+# connections_to PORT
+connections_to() {
+  ss -tn state established "sport = :$1" | sed 1d | while read -r _ _ _ remote _; do
+    printf 'from %s\n' "$remote"
+  done
+}
+
 process_state() {
   read -r line <"/proc/$1/stat" && line=${line##*) } && printf 'state %s\n' "${line%% *}"
   sed -n 's/^Max open files *\([0-9]*\).*/limit \1/p' "/proc/$1/limits"

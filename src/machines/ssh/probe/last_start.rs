@@ -5,14 +5,16 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::base::finding::Finding;
-use crate::config::Stored;
-use crate::evidence::etcd_log::EtcdLog;
+use crate::base::url::Url;
+use crate::config::{Key, Stored};
+use crate::evidence::etcd_log::{Callers, EtcdLog};
 use crate::evidence::hosts::{DataState, HostFacts, LastStart, OpenFiles, RunState, Supervisor};
 use crate::evidence::secret_values::is_secret;
 use crate::machines::ssh::probe::database::is_damaged;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Answer, Session, question};
+use crate::plan::host_settings::urls;
 
 /// For this many seconds, a start may be one turn of a crash loop that has not logged its error yet.
 const YOUNG: u64 = 3;
@@ -32,7 +34,7 @@ enum Topic {
 /// How much there is to find out about a member.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Concern {
-    /// All members serve, so only the header of its database is read.
+    /// All members serve, so its log matters only for whom it turns away.
     None,
     /// It serves, and its log may say why another member does not.
     Witness,
@@ -47,17 +49,15 @@ impl Session<'_> {
         concern: Concern,
     ) -> Result<LastStart, Finding> {
         let serving = LastStart { state: RunState::Running, ..LastStart::default() };
-        if concern == Concern::None {
-            let header = self.ask_one(question("database_header", [&facts.data.path])).await?;
-            return Ok(LastStart { is_database_damaged: is_damaged(&header), ..serving });
-        }
         let stored = own.and_then(Installation::settings).map(Stored::values).unwrap_or_default();
         let secrets = stored.into_iter().filter(|(key, value)| is_secret(key.as_str(), value));
         let secrets: Vec<_> = secrets.map(|(_, value)| value).collect();
         let mut last = self.read_last_start(facts, &secrets).await?;
-        if concern == Concern::Witness {
-            let LastStart { is_database_damaged, log, .. } = last;
-            return Ok(LastStart { is_database_damaged, log: log.of_witness(), ..serving });
+        if concern != Concern::Down {
+            let LastStart { is_database_damaged, log, callers, .. } = last;
+            let log =
+                if concern == Concern::Witness { log.of_witness() } else { EtcdLog::default() };
+            return Ok(LastStart { log, callers, is_database_damaged, ..serving });
         }
         for _ in 0..YOUNG {
             if last.state != RunState::Running || last.seconds.is_none_or(|age| age >= YOUNG) {
@@ -97,6 +97,15 @@ impl Session<'_> {
         let now = number(answers.to(&Topic::Time), "now");
         let is_running = process.get("state").is_some() && !state.has_ended();
         let runs_at = now.filter(|_| is_running).and_then(|now| now.try_into().ok());
+        let zone = answers.to(&Topic::Time).get("zone").unwrap_or("Z");
+        let mut callers = runs_at.map(|now| Callers::read(&sources, now, zone)).unwrap_or_default();
+        if !callers.foreign.is_empty() {
+            let listeners =
+                urls(&facts.settings().unwrap_or_default(), &Key::named("ETCD_LISTEN_PEER_URLS"));
+            let port = listeners.iter().find_map(Url::port).unwrap_or(2380);
+            let sockets = self.ask_one(format!("connections_to {port}")).await?;
+            callers.connected = sockets.all("from").map(Callers::host_of).collect();
+        }
         let (state, log) = match unit.get("failed-dependency") {
             // systemd does not try to start etcd, so its state and its log are those of an earlier start.
             Some(other) if state.has_ended() => (RunState::Failed, EtcdLog::of_dependency(other)),
@@ -129,6 +138,7 @@ impl Session<'_> {
                 || container.get("status") == Some("restarting")
                 || matches!(facts.supervisor, Supervisor::Kubelet(_)),
             log,
+            callers,
             is_database_damaged: is_damaged(answers.to(&Topic::Database)),
             open_files: (number(process, "files").zip(number(process, "limit")))
                 .map(|(open, limit)| OpenFiles { open, limit }),
@@ -160,7 +170,7 @@ fn questions(facts: &HostFacts) -> Vec<(Topic, String)> {
         container.map(|question| (Topic::Container, question)),
         file.map(|file| (Topic::LogFile, question("log_in_file", [file]))),
         process.as_ref().map(|process| (Topic::Process, format!("process_state {}", process.pid))),
-        Some((Topic::Time, "date '+now %s'".to_owned())),
+        Some((Topic::Time, "date '+now %s%nzone %z'".to_owned())),
     ];
     all.into_iter().flatten().collect()
 }

@@ -255,6 +255,11 @@ fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String
             paths.insert(path.clone(), question("readable", arguments));
         }
     }
+    // etcd's user does not have to read the certificates of its clients.
+    let of_api_server = facts.api_certificate().map(str::to_owned);
+    for path in facts.kubeadm_certificates().into_values().chain(of_api_server) {
+        paths.entry(path).or_insert_with_key(|path| question("readable", [path, "as-root"]));
+    }
     paths
 }
 

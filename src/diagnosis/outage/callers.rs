@@ -1,0 +1,92 @@
+//! Who calls the members and is turned away: the members of another cluster, and clients without a valid certificate.
+
+use std::collections::BTreeSet;
+
+use super::{Outage, Place};
+use crate::base::finding::Finding;
+use crate::base::url::{Url, is_localhost};
+use crate::cluster::member::{ClusterId, MemberId};
+use crate::diagnosis::listed;
+use crate::evidence::etcd_log::Callers;
+use crate::evidence::hosts::Starter;
+
+/// A whole fleet of clients may be rejected for one reason.
+const SHOWN_CLIENTS: usize = 5;
+
+impl Outage<'_> {
+    /// After a recovery, the lost hosts start their etcd at boot. Those that were read have an incident of their own.
+    pub(super) fn foreign_members(&self) -> Option<Finding> {
+        let is_unseen = |(cluster, member): &&(ClusterId, Option<MemberId>)| {
+            let mut owners = self.places.iter().filter_map(|place| place.site.owner());
+            !owners.any(|it| it.cluster == *cluster && member.is_none_or(|id| id == it.member))
+        };
+        let (mut called, mut lines, mut hosts) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        for (place, callers) in self.callers() {
+            for (cluster, member) in callers.foreign.iter().filter(is_unseen) {
+                let who = member.map_or("a member".to_owned(), |id| format!("member {id}"));
+                lines.insert(format!("{who} of cluster {cluster} has just called"));
+                hosts.extend(callers.connected.iter().filter(|host| !self.is_of_member(host)));
+                called.push(place);
+            }
+        }
+        called.dedup_by_key(|place| &place.name);
+        let stop = match called.first()?.seen?.0.supervisor.starter() {
+            Some(Starter::Manifest(file)) => {
+                let command = shell_words::join(["sudo", "mv", &file, "/root/old-etcd.yaml"]);
+                format!("on that host: `{command}`")
+            }
+            Some(starter) => starter.how_to_disable(),
+            None => "on that host".to_owned(),
+        };
+        let stop = stop.replace("that host", "each of its hosts");
+        let whereabouts = if hosts.is_empty() {
+            "etcd does not log their addresses: look on the hosts of former members".to_owned()
+        } else {
+            let hosts = listed(hosts.iter().map(|host| format!("`{host}`")));
+            format!("by the connections to the peer port, that cluster probably runs on {hosts}")
+        };
+        let names = listed(called.iter().map(|place| &place.name));
+        Finding::error("W0790", format!("members of another cluster are calling {names}"))
+            .details(lines)
+            .detail(whereabouts)
+            .detail("with a quorum of its own, that cluster takes writes that this one never gets")
+            .help(format!(
+                "if it is the old cluster from before a recovery, stop etcd for good {stop}"
+            ))
+            .help(format!(
+                "if that cluster is meant to run, remove the address of {names} from its members"
+            ))
+            .into()
+    }
+
+    pub(super) fn rejected_clients(&self) -> Option<Finding> {
+        let mut lines = Vec::new();
+        for (place, callers) in self.callers().filter(|(place, _)| place.serves()) {
+            // The API server has a finding of its own.
+            let is_told = place.seen.is_some_and(|(it, _)| it.api_certificate_fault().is_some());
+            let others =
+                callers.rejected.iter().filter(|(host, _)| !(is_told && is_localhost(host)));
+            lines.extend(others.map(|(host, why)| {
+                format!("{} has rejected `{host}`: {}", place.name, why.as_str())
+            }));
+        }
+        lines.first()?;
+        Finding::warning("W0791", "etcd has rejected clients in the last two minutes")
+            .details(lines.into_iter().take(SHOWN_CLIENTS))
+            .help("if they are yours, give them a valid certificate from a CA that etcd trusts")
+            .into()
+    }
+
+    fn callers(&self) -> impl Iterator<Item = (&Place<'_>, &Callers)> {
+        let own =
+            self.places.iter().filter(|it| it.site.owner().map(|it| it.cluster) == self.cluster);
+        own.filter_map(|place| Some((place, &place.seen?.1.callers)))
+    }
+
+    fn is_of_member(&self, address: &str) -> bool {
+        let machines = self.callers().filter_map(|(place, _)| Some(&place.seen?.0.machine));
+        let on_hosts = machines.flat_map(|machine| machine.addresses.values().flatten().cloned());
+        let listed = self.members.iter().flat_map(|it| &it.peer_urls).map(Url::canonical_host);
+        is_localhost(address) || on_hosts.chain(listed).any(|own| own == address)
+    }
+}

@@ -1,0 +1,97 @@
+//! Whom a running member has lately turned away, by its log.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{CURRENT_SECONDS, structured, time_of};
+use crate::base::text::Text;
+use crate::base::url::Url;
+use crate::cluster::member::{ClusterId, MemberId};
+
+/// A member calls many times a second, but a gRPC client waits up to this long between two attempts.
+const CLIENT_SECONDS: i64 = 120;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Callers {
+    /// The members of other clusters. etcd 3.4 logs only their cluster, and no version logs their address.
+    pub foreign: BTreeSet<(ClusterId, Option<MemberId>)>,
+    /// The addresses that are connected to the peer port, if there are such members.
+    pub connected: BTreeSet<String>,
+    /// Why the certificate of a client was last rejected, by its address.
+    pub rejected: BTreeMap<String, Text>,
+}
+
+impl Callers {
+    /// `zone` is that of the host, such as `+0100`.
+    pub(crate) fn read(sources: &[String], now: i64, zone: &str) -> Self {
+        let mut callers = Self::default();
+        for line in sources.iter().flat_map(|source| source.lines()) {
+            callers.add(line, now, zone);
+        }
+        callers
+    }
+
+    pub(crate) fn host_of(socket: &str) -> String {
+        Url::observed(&format!("http://{socket}")).canonical_host()
+    }
+
+    fn add(&mut self, line: &str, now: i64, zone: &str) -> Option<()> {
+        let json = structured(line);
+        let field = |name: &str| json.as_ref()?.fields.get(name)?.as_str();
+        let between = |start, end| Some(line.split_once(start)?.1.split_once(end)?.0);
+        let (age, message) = if let Some(json) = &json {
+            let number = || json.ts.to_string().split('.').next()?.parse().ok();
+            (now.saturating_sub(json.ts.as_str().and_then(time_of).or_else(number)?), &*json.msg)
+        } else {
+            // etcd 3.4 logs its local time without the zone. In a container, that is usually UTC.
+            let local = line.get(..19)?.replace(' ', "T");
+            let times =
+                [zone, "Z"].into_iter().filter_map(|zone| time_of(&format!("{local}{zone}")));
+            (times.map(|time| (now - time).abs()).min()?, line.split_once(": ")?.1)
+        };
+        if message.starts_with("request cluster ID mismatch") && age <= CURRENT_SECONDS {
+            let cluster = field("remote-peer-cluster-id").or_else(|| between("(got ", " "))?;
+            let member = field("remote-peer-server-name").and_then(|id| id.parse().ok());
+            self.foreign.insert((cluster.parse().ok()?, member));
+        } else if message.starts_with("rejected connection") && age <= CLIENT_SECONDS {
+            let from = field("remote-addr").or_else(|| between("from \"", "\""))?;
+            let error = json.as_ref().and_then(|json| json.error.as_deref());
+            let error = error.or_else(|| between("(error \"", "\", ServerName"))?;
+            // Port scans and etcdplan's own handshakes end with other errors.
+            let lacks_one =
+                message.ends_with("client endpoint") && error.contains("didn't provide");
+            let reason = error.split_once("x509: ").map(|it| it.1).or(lacks_one.then_some(error))?;
+            if !message.ends_with("peer endpoint") {
+                let reason = reason.split(" (possibly").next()?.replace('`', "'");
+                self.rejected.insert(Self::host_of(from), reason.into());
+            }
+        }
+        Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_version_names_its_callers_until_they_stop() {
+        let then = time_of("2026-12-31T06:18:10Z").unwrap();
+        let lines: Vec<_> = include_str!("callers.txt").lines().map(str::to_owned).collect();
+        // Two lines each of etcd 3.4.23, 3.5.16, 3.5.30, 3.6.16 and 3.7.3.
+        for (index, log) in lines.chunks(2).enumerate() {
+            let found = Callers::read(log, then + 5, "+0100");
+            assert_eq!(found.foreign.first().unwrap().1.is_some(), index > 0);
+            assert_eq!(
+                found.rejected["127.0.0.1"],
+                "certificate signed by unknown authority".into()
+            );
+            assert!(Callers::read(log, then + 30, "Z").foreign.is_empty());
+            assert_eq!(Callers::read(log, then + 200, "Z"), Callers::default());
+        }
+        assert_eq!(Callers::read(&lines[..1], then - 3600, "+0100").foreign.len(), 1);
+        assert_eq!(Callers::host_of("[::ffff:10.0.0.2]:4000"), "10.0.0.2");
+    }
+}

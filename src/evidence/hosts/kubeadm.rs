@@ -1,0 +1,136 @@
+//! Recognizes the hosts of kubeadm, and words the helps for them: there, etcd has no unit, and kubeadm has the CA.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+
+use crate::base::finding::Finding;
+use crate::base::help::{Help, Part, Remedy, THEN};
+use crate::base::text::Text;
+use crate::evidence::hosts::{HostFacts, Hosts, Supervisor};
+
+const API_CLIENT: &str = "apiserver-etcd-client";
+const HEALTH_CLIENT: &str = "etcd-healthcheck-client";
+
+impl HostFacts {
+    /// The folder of the certificates, if etcd is a static pod that has them where kubeadm puts them.
+    pub(crate) fn kubeadm_folder(&self) -> Option<String> {
+        self.manifest()?;
+        let path = self.supervisor.host_path(self.settings()?.get("ETCD_CERT_FILE")?)?;
+        let folder = path.strip_suffix("/etcd/server.crt")?;
+        // kubespray links the first to the second.
+        ["/etc/kubernetes/pki", "/etc/kubernetes/ssl"].contains(&folder).then(|| folder.to_owned())
+    }
+
+    /// The files that etcd's CA has signed, by their names in `kubeadm certs renew`.
+    pub(crate) fn kubeadm_certificates(&self) -> BTreeMap<&'static str, String> {
+        let Some(folder) = self.kubeadm_folder() else { return BTreeMap::new() };
+        let all = [
+            (API_CLIENT, API_CLIENT),
+            (HEALTH_CLIENT, "etcd/healthcheck-client"),
+            ("etcd-peer", "etcd/peer"),
+            ("etcd-server", "etcd/server"),
+        ];
+        all.map(|(name, file)| (name, format!("{folder}/{file}.crt"))).into()
+    }
+
+    fn manifest(&self) -> Option<&str> {
+        if let Supervisor::Kubelet(pod) = &self.supervisor { Some(&pod.manifest) } else { None }
+    }
+}
+
+impl Hosts {
+    /// Most findings are made without the hosts, so their helps assume a unit and an unknown CA.
+    pub(crate) fn adapt_help<'f>(&self, findings: impl IntoIterator<Item = &'f mut Finding>) {
+        let Some(manifest) = self.0.iter().find_map(|it| it.facts().ok()?.manifest()) else {
+            return;
+        };
+        let (mut hosts, mut due) = (BTreeSet::new(), BTreeSet::new());
+        for (site, facts) in self.0.iter().filter_map(|site| Some((site, site.facts().ok()?))) {
+            for (name, path) in facts.kubeadm_certificates() {
+                if facts.needs_renewal(&path) && !self.api_servers().is_empty() {
+                    hosts.insert(site.host.as_str());
+                    due.insert(name);
+                }
+            }
+        }
+        let is_renewal = |help: &Text| match Remedy::stored_as(help) {
+            Some(Remedy::RenewInPlace | Remedy::RenewOnHost | Remedy::RenewOnMember) => {
+                !due.is_empty()
+            }
+            Some(Remedy::RenewOwn) => due.contains(HEALTH_CLIENT),
+            _ => false,
+        };
+        let mut steps = renewal(&Vec::from_iter(hosts).join("`, `"), &due, manifest);
+        for finding in findings {
+            for help in take(&mut finding.help) {
+                if is_renewal(&help) {
+                    finding.help.extend_from_slice(&steps);
+                    // One renewal mends all findings, so only the first says what follows it.
+                    steps.truncate(1);
+                } else {
+                    finding.help.push(for_static_pod(&help, manifest));
+                }
+            }
+        }
+    }
+}
+
+/// `kubeadm certs renew` takes one name. If the API server's certificate ends together with etcd's, then so do the others
+/// that kubeadm has issued on that day, and `kubectl` needs those too.
+fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
+    let is_all = due.contains(API_CLIENT) && due.len() > 1;
+    let names = if is_all { vec!["all"] } else { due.iter().copied().collect() };
+    let command = match names[..] {
+        [name] => format!("sudo kubeadm certs renew {name}"),
+        _ => format!("for name in {}; do sudo kubeadm certs renew $name; done", names.join(" ")),
+    };
+    let mut steps =
+        vec![format!("renew on `{hosts}`, for which etcd needs no restart: `{command}`")];
+    if due.contains(API_CLIENT) {
+        let (pods, files) = if is_all {
+            ("the API server, the controller manager and the scheduler", "kube-[acs]*.yaml")
+        } else {
+            ("the API server", "kube-apiserver.yaml")
+        };
+        let folder = shell_words::quote(manifest.rsplit_once('/').unwrap_or_default().0);
+        // The kubelet ignores a subfolder, and looks for changes at least every 20 s.
+        let script =
+            format!("cd {folder} && mkdir -p .off && mv {files} .off && sleep 20 && mv .off/* .");
+        let script = shell_words::quote(&script);
+        steps
+            .push(format!("{THEN}restart {pods} there, one host at a time: `sudo sh -c {script}`"));
+        steps.push(if is_all {
+            format!("{THEN}give `kubectl` the renewed `/etc/kubernetes/admin.conf`")
+        } else {
+            format!("{THEN}check the other certificates: `sudo kubeadm certs check-expiration`")
+        });
+    }
+    steps.into_iter().map(Text::from).collect()
+}
+
+fn for_static_pod(help: &Text, manifest: &str) -> Text {
+    let mut help = Help::from(help);
+    for part in &mut help.0 {
+        let Part::Code(command) = part else { continue };
+        if let Some(pattern) = command.strip_prefix("journalctl -u etcd -g ") {
+            *command = format!("sudo sh -c \"grep -hE {pattern} /var/log/pods/*/etcd/*.log\"");
+        } else if command.starts_with("systemctl show etcd ") {
+            *command = shell_words::join(["sudo", "grep", "-A6", "resources:", manifest]);
+        }
+    }
+    help.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_static_pod_has_no_journal() {
+        let help = for_static_pod(&"see: `journalctl -u etcd -g 'a|b'`".into(), "/m/etcd.yaml");
+        assert_eq!(
+            help.as_str(),
+            "see: `sudo sh -c \"grep -hE 'a|b' /var/log/pods/*/etcd/*.log\"`"
+        );
+    }
+}

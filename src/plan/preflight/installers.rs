@@ -1,0 +1,153 @@
+//! What the next run of kubespray or `kubeadm upgrade` would undo, and the settings that prevent it.
+//!
+//! The sources are kubespray's `roles/etcd`, and `performEtcdStaticPodUpgrade` in kubeadm's `phases/upgrade`.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::base::url::{Url, Urls};
+use crate::config::Key;
+use crate::evidence::hosts::{HostFacts, MemberChanges, Site};
+use crate::plan::preflight::Reviewer;
+use crate::topology::MemberSpec;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Installer {
+    Kubeadm,
+    Kubespray,
+    /// `etcd_deployment_type: kubeadm`.
+    KubesprayWithPods,
+}
+
+impl Installer {
+    /// `kubeadm upgrade` leaves an etcd alone that has hosts of its own.
+    fn of(facts: &HostFacts) -> Option<Self> {
+        if let (Some(folder), Some(_)) = (facts.kubeadm_folder(), &facts.api_server) {
+            return Some(if folder.ends_with("/ssl") {
+                Self::KubesprayWithPods
+            } else {
+                Self::Kubeadm
+            });
+        }
+        let certificate = facts.stored.as_ref()?.settings.get("ETCD_CERT_FILE")?;
+        let is_its_file = ["/etc/etcd.env", "/etc/etcd-events.env"].contains(&&*certificate.file);
+        (is_its_file && certificate.value.contains("/member-")).then_some(Self::Kubespray)
+    }
+
+    /// How its configuration gets a setting. A value that `is_own` differs between the hosts.
+    fn help(self, key: &Key, value: Option<&str>, host: &str, is_own: bool) -> String {
+        let (field, name) = match (self, key.flag()) {
+            (Self::Kubeadm, Some(flag)) => ("etcd.local.extraArgs", flag),
+            (Self::Kubeadm, None) => ("etcd.local.extraEnvs", key.to_string()),
+            (Self::KubesprayWithPods, Some(flag)) => ("etcd_extra_vars", flag),
+            (Self::KubesprayWithPods, None) => return format!("set `{key}` in `kubeadm_patches`"),
+            (Self::Kubespray, _) => ("etcd_extra_vars", key.to_string()),
+        };
+        match (self, value) {
+            (_, None) => format!("take `{name}` out of `{field}`, if it is there"),
+            (Self::Kubespray, Some(value)) if is_own => {
+                format!("add to `{field}` of `{host}`: `{name}: {value:?}`")
+            }
+            _ if is_own => format!(
+                "`{name}` differs between the hosts, so give each a patch for kubeadm's `--patches`"
+            ),
+            (Self::Kubeadm, Some(value)) => {
+                format!("add to `{field}`: `{{name: {name}, value: {value:?}}}`")
+            }
+            (_, Some(value)) => format!("add to `{field}`: `{name}: {value:?}`"),
+        }
+    }
+}
+
+impl Reviewer<'_> {
+    pub(super) fn of_installer(&self, written: &[MemberChanges]) -> Option<Finding> {
+        let installer = self.hosts.0.iter().find_map(|site| Installer::of(site.facts().ok()?))?;
+        let mut finding = match installer {
+            Installer::Kubeadm => self.of_kubeadm(written),
+            Installer::Kubespray | Installer::KubesprayWithPods => self.of_kubespray(),
+        };
+        let (entries, mut helps) = (&self.plan.topology.members, BTreeSet::new());
+        for MemberChanges { member, host, changes, .. } in written {
+            for change in changes {
+                let name = change.key.as_str();
+                let entry = self.plan.topology.member(member);
+                let Some(asked) = entry.and_then(|entry| entry.host.env.get(name)) else {
+                    continue;
+                };
+                let is_own = asked.contains("${")
+                    || entries.iter().any(|it| it.host.env.get(name) != Some(asked));
+                helps.insert(installer.help(&change.key, change.to.as_deref(), host, is_own));
+            }
+        }
+        finding.help.extend(helps.into_iter().map(Into::into));
+        (!finding.help.is_empty()).then_some(finding)
+    }
+
+    fn of_kubespray(&self) -> Finding {
+        let mut finding =
+            Finding::warning("W0582", "the next run of kubespray may undo this change")
+                .detail("it sets etcd up anew from its inventory");
+        let version = self.jobs.iter().find_map(|job| {
+            let running = job.live.as_ref()?.version?;
+            job.op().started_version(None).filter(|next| *next != running)
+        });
+        if let Some(version) = version {
+            finding = finding
+                .detail(
+                    "it installs its own version on every member, even one too old for the data",
+                )
+                .help(format!("set in the inventory: `etcd_version: {version}`"));
+        }
+        let (live, wanted) = (&self.plan.base.members, &self.plan.topology.members);
+        let is_same = live.len() == wanted.len()
+            && live
+                .iter()
+                .all(|old| wanted.iter().any(|new| new.peer_urls.shares_host(&old.peer_urls)));
+        if !is_same && !self.jobs.is_empty() && !self.plan.leaves_file_out() {
+            let hosts: Vec<_> = wanted.iter().map(MemberSpec::address).collect();
+            finding = finding.help(format!(
+                "give the group `etcd` exactly these hosts: `{}`",
+                hosts.join("`, `")
+            ));
+        }
+        finding
+    }
+
+    fn of_kubeadm(&self, written: &[MemberChanges]) -> Finding {
+        let mut finding = Finding::warning("W0583", "the next `kubeadm upgrade` may undo this change")
+            .detail("it writes the manifests anew from the ClusterConfiguration: `kubectl -n kube-system edit cm kubeadm-config`");
+        let mut changes = written.iter().flat_map(|member| &member.changes);
+        let image = changes.find(|change| change.key == Key::IMAGE && change.from.is_some());
+        if let Some((_, tag)) = image.and_then(|change| change.to.as_ref()?.rsplit_once(':')) {
+            finding = finding
+                .detail("it replaces an etcd that is older than its own; it skips a newer one, and then renews none of etcd's certificates")
+                .help(format!("set `etcd.local.imageTag` to `{tag}`"));
+        }
+        let wanted = self.plan.topology.members.iter();
+        let kept: Urls = wanted
+            .flat_map(|entry| entry.client_urls.to_vec())
+            .filter(|url| !url.is_localhost() && !url.is_socket())
+            .collect();
+        let goes = |url: &Url| {
+            let mut served =
+                self.jobs.iter().flat_map(|job| &job.live).flat_map(|it| &it.client_urls);
+            !url.is_localhost() && !kept.contains(url) && served.any(|own| own == url)
+        };
+        let loses_a_server = |site: &Site| {
+            let leaves = self
+                .hosts
+                .0
+                .iter()
+                .all(|other| other.host != site.host || other.entry.is_none())
+                && self.jobs.iter().any(|job| job.keeps_down() && job.origin().host == site.host);
+            site.api_server().is_some_and(|it| leaves || it.etcd_servers.iter().any(goes))
+        };
+        if self.hosts.0.iter().any(loses_a_server) {
+            let urls = kept.to_strings().join(",");
+            finding = finding.help(format!(
+                "if you change `--etcd-servers`, also put into `apiServer.extraArgs`: `{{name: etcd-servers, value: {urls:?}}}`"
+            ));
+        }
+        finding
+    }
+}
