@@ -152,12 +152,11 @@ fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
     let page = |word| blocks("restore", word).concat();
     let prepare = r#"
         export ETCDCTL_ENDPOINTS=https://10.0.4.11:2379
-        command -v etcdutl || etcdutl() { etcdctl "$@"; }
-        # A watch ends with its first answer, however long that takes.
-        timeout() { shift; head -n 1 < <(exec "$@"); kill $! || :; }
         keys() { etcdctl get --prefix /app/ -w json | jq -c '[.kvs[] | [.key, .value]]'; }
         compact() { etcdctl compact "$(etcdctl put other 1 -w json | jq .header.revision)"; }
         printf 'a\0\377\n\n' | etcdctl put '/app/two words'
+        printf '\nput "/app/\\x00\\xff\\x22\\n" "\\x5c"\n\n\n' | etcdctl txn
+        etcdctl put -- /app/flag --help
         etcdctl put /app/empty ''
         etcdctl put /app/rewritten new
         expected=$(keys)
@@ -167,25 +166,55 @@ fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
         mkdir backups
         mv "$(etcdplan backup -f prod-eu.yaml .)" backups/prod-eu-2026-11-24T115547Z.db
     "#;
-    let accident = "rm -f keys.json; etcdctl del --prefix /app/; etcdctl put /app/rewritten new";
-    let write = page(".kvs[]") + r#"[ "$(keys)" = "$expected" ]"#;
+    let accident = "etcdctl del --prefix /app/; etcdctl put /app/rewritten new";
+    let check = r#"[ "$(keys)" = "$expected" ]"#;
     let start = PROD_EU.replace("sandbox up", "sandbox up --members 1");
     let script = [
         &start,
         prepare,
         accident,
-        &page("umask"),
-        &page("deletions.txt"),
-        &write,
+        &page("undelete --prefix /app/\n"),
+        check,
         accident,
         "compact",
-        &page("scratch"),
-        &write,
+        "undelete --prefix /app/ --write || echo exit code $?",
+        &page("/app/ --backup"),
+        check,
     ];
     for program in Program::all() {
         let output = run(&program, &script);
-        assert_eq!(output.matches("exists: /app/rewritten").count(), 2, "{output}");
+        assert_eq!(output.matches("would write: ").count(), 4, "{output}");
+        assert_eq!(output.matches("wrote: ").count(), 8, "{output}");
+        assert!(output.contains("with --backup.\nexit code 1"), "{output}");
     }
+}
+
+/// `tests/machines/kubernetes-page` does this under a real Kubernetes.
+#[test]
+fn a_namespace_comes_back_as_before_its_deletion_began() {
+    let script = r#"
+        etcdplan sandbox up --members 1
+        export ETCDCTL_ENDPOINTS=https://10.0.4.11:2379
+        printf 'k8s\0\377\n\6Active' | etcdctl put /registry/namespaces/shop
+        printf 'k8s\0\377 f:ownerReferences' | etcdctl put /registry/pods/shop/adopted
+        for key in services/specs/shop/a a.io/carts/shop/a pods/shop2/a pods/b/shop a.io/shop/a; do
+          etcdctl put /registry/$key intact
+        done
+        for _ in 1 2; do printf 'k8s\0\377\n\13Terminating' | etcdctl put /registry/namespaces/shop; done
+        etcdctl put /registry/a.io/carts/shop/a marked
+        undelete --namespace shop --write || echo exit code $?
+        etcdctl del --prefix /registry/
+        undelete --namespace shop --write
+        etcdctl get /registry/namespaces/shop | grep -q Active
+        etcdctl get /registry/a.io/carts/shop/a | grep -q intact
+    "#;
+    let output = run(&Program::all()[0], &[script]);
+    assert!(output.contains("still Terminating") && output.contains("exit code 1"), "{output}");
+    let written = output.lines().filter_map(|line| line.strip_prefix("wrote: \"/registry/"));
+    assert_eq!(
+        written.map(|key| key.trim_end_matches('"')).collect::<Vec<_>>(),
+        ["services/specs/shop/a", "a.io/carts/shop/a", "pods/shop/adopted", "namespaces/shop"]
+    );
 }
 
 /// The shell blocks of a page of the manual that contain `word`.
@@ -214,7 +243,8 @@ fn run(program: &Program, script: &[&str]) -> String {
     let folder = TempDir::new().unwrap();
     let programs = [Path::new(env!("CARGO_BIN_EXE_etcdplan")), &program.path("etcd")];
     let path = programs.map(|it| it.parent().unwrap().to_owned());
-    let path = path.into_iter().chain(["/usr/bin".into(), "/bin".into()]);
+    let examples = fs::canonicalize("examples").unwrap();
+    let path = path.into_iter().chain([examples, "/usr/bin".into(), "/bin".into()]);
     let ran = Command::new("bash")
         .args(["-ec", &format!("exec 2>&1\n{OPERATOR}\n{script}")])
         .current_dir(folder.path())
