@@ -99,6 +99,10 @@ pub(crate) const STATIC_PODS: Layout = Layout {
     container: None,
 };
 
+pub(crate) const KUBEADM: Layout = Layout { name: "kubeadm", ..STATIC_PODS };
+
+pub(crate) const KUBEADM_SINGLE: Layout = Layout { name: "kubeadm-single", ..STATIC_PODS };
+
 pub(crate) const COMPOSE: Layout = Layout {
     name: "compose",
     file: "/opt/etcd/compose.yaml",
@@ -219,7 +223,7 @@ impl Layout {
     }
 
     pub(crate) fn needs_micromamba(&self) -> bool {
-        [STATIC_PODS, PODMAN_UNIT, QUADLET, RED_HAT].contains(self)
+        [STATIC_PODS, KUBEADM, KUBEADM_SINGLE, PODMAN_UNIT, QUADLET, RED_HAT].contains(self)
     }
 
     /// A path on the host, as etcd sees it.

@@ -28,6 +28,7 @@ mod game_day;
 mod hard_recoveries;
 mod hardened;
 mod interruptions;
+mod kubernetes;
 mod laws;
 mod layouts;
 mod lifecycle;
@@ -65,8 +66,8 @@ use tokio::time::Instant;
 use bed::Bed;
 use layouts::{
     AUTOBASE, COMPOSE, COMPOSE_BRIDGE, CONFIG_FILE, DEBIAN, DOCKER_RUN, FLATCAR, HARD_WAY,
-    HARDENED, KUBESPRAY, KUBESPRAY_DOCKER, Layout, PODMAN_UNIT, QUADLET, RED_HAT, RPM, STATIC_PODS,
-    UBUNTU,
+    HARDENED, KUBEADM, KUBEADM_SINGLE, KUBESPRAY, KUBESPRAY_DOCKER, Layout, PODMAN_UNIT, QUADLET,
+    RED_HAT, RPM, STATIC_PODS, UBUNTU,
 };
 
 /// A story, and the layouts on which it is told. Each pair is a trial named `story::layout`.
@@ -79,11 +80,18 @@ struct Story {
 
 /// The slowest come first, so that the others run beside them.
 const STORIES: &[Story] = &[
+    Story { name: "kubernetes-page", run: kubernetes::page, by_default: &[], by_name: &[KUBEADM] },
     Story {
         name: "containers",
         run: containers::life,
         by_default: &[COMPOSE],
         by_name: &[KUBESPRAY_DOCKER, PODMAN_UNIT],
+    },
+    Story {
+        name: "kubernetes-restore",
+        run: kubernetes::restore,
+        by_default: &[KUBEADM_SINGLE],
+        by_name: &[],
     },
     Story { name: "tasks", run: |_| tasks(stories::EVERYDAY), by_default: &[], by_name: &[DEBIAN] },
     Story { name: "everything", run: hardened::run, by_default: &[], by_name: &[HARDENED] },

@@ -60,7 +60,7 @@ pub(crate) fn move_outside() {
     IS_OUTSIDE.store(true, Ordering::Relaxed);
 }
 
-fn install() {
+pub(crate) fn install() {
     fs::create_dir(desk()).unwrap();
     // A recovery copies the program to the hosts, and debug information is most of it.
     succeed(Command::new("strip").arg("-o").arg(program()).arg(env!("CARGO_BIN_EXE_etcdplan")));
