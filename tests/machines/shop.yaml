@@ -4,7 +4,7 @@ kind: List
 items:
   - apiVersion: apiextensions.k8s.io/v1
     kind: CustomResourceDefinition
-    metadata: { name: carts.example.com, labels: { kind: definition } }
+    metadata: { name: carts.example.com }
     spec:
       group: example.com
       scope: Namespaced
