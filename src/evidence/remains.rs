@@ -88,6 +88,9 @@ pub(crate) struct Revisions {
 }
 
 impl Revisions {
+    /// By how much a new cluster raises its revisions, so that no watcher goes back in time.
+    pub(crate) const BUMP: u64 = 1_000_000_000;
+
     pub(crate) const fn given_up(self) -> u64 {
         self.live.saturating_sub(self.backup)
     }

@@ -20,9 +20,6 @@ use crate::plan::recovery::{Beginning, changes, force_new_cluster, roll_back, st
 use crate::plan::{Step, assumed_health};
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 
-/// By how much a new cluster raises its revisions, so that no watcher goes back in time.
-pub(super) const REVISIONS: u64 = 1_000_000_000;
-
 /// Plans a new cluster: one member restores the remaining data, and the others join as new members. `serving` is the
 /// cluster that a roll-back replaces.
 pub(super) fn propose(
@@ -125,7 +122,7 @@ fn new_cluster(
     let time = lost.observed_at.replace(['-', ':'], "");
     let token = format!("{}-{time}", lost.cluster_id);
     let (new_member, cluster) = first_member(&spec.peer_urls, &token);
-    let raise_revisions = REVISIONS.saturating_add(revisions.map_or(0, Revisions::given_up));
+    let raise_revisions = Revisions::BUMP.saturating_add(revisions.map_or(0, Revisions::given_up));
     let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
     let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
         .on(&spec.name);

@@ -5,7 +5,6 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::evidence::remains::{Remains, Revisions};
-use crate::plan::recovery::restore::REVISIONS;
 use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
 /// The live cluster, if it has a quorum and is the cluster that the file describes.
@@ -76,7 +75,7 @@ fn lost_revisions(remains: &Remains) -> Option<u64> {
     let revisions = remains.revisions()?;
     let count = revisions.live.checked_sub(revisions.backup)?;
     let shares_a_member = backup.members.iter().any(|member| live.member(member.id).is_some());
-    (shares_a_member && count < REVISIONS).then_some(count)
+    (shares_a_member && count < Revisions::BUMP).then_some(count)
 }
 
 #[cfg(test)]
@@ -100,6 +99,6 @@ mod tests {
             lost_revisions(&remains)
         };
         assert_eq!(lost(9, 1), Some(4));
-        assert_eq!([lost(9, 0), lost(3, 1), lost(REVISIONS + 9, 1)], [None; 3]);
+        assert_eq!([lost(9, 0), lost(3, 1), lost(Revisions::BUMP + 9, 1)], [None; 3]);
     }
 }
