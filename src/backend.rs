@@ -34,6 +34,7 @@ use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::Databases;
 use crate::evidence::disks::DiskInspections;
+use crate::evidence::examination::Contact;
 use crate::evidence::features::Features;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts;
@@ -202,6 +203,12 @@ pub trait Etcd: Clock + Sized {
     /// Waits briefly for a member that was just started.
     fn wait_for_start(&self, client_urls: &Urls) -> impl Future<Output = ()>;
 
+    /// Whether a client URL answers within this time, and the round trips of a new connection.
+    fn contact(&self, url: &Url, limit: Duration) -> impl Future<Output = Contact>;
+
+    /// Whether the cluster lists this member as a learner now. Unlike an observation, this does not wait for that member.
+    fn is_learner(&self, member: MemberId) -> impl Future<Output = bool>;
+
     /// Appends an entry to the raft log that changes nothing. Whether it arrives is not checked.
     fn append_entry(&self) -> impl Future<Output = ()>;
 
@@ -350,6 +357,10 @@ pub trait Hosts {
 
     /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process.
     fn check_started(&self, start: &Job) -> impl Future<Output = Result<(), Finding>>;
+
+    /// Whether the learner that a job has started has installed a snapshot. `None`: that is unknown, or its supervisor
+    /// cannot restart it quickly.
+    fn has_installed_snapshot(&self, start: &Job) -> impl Future<Output = Option<bool>>;
 
     /// The host of the member that a job has started, as it is now. `None`: the driver cannot see it.
     fn report(

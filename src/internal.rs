@@ -7,7 +7,7 @@ pub use crate::diagnosis::{diagnose, large_wal, members_differ};
 pub use crate::etcd::lock::LOCK_IS_LOST;
 pub use crate::evidence::comparison::Comparison;
 pub use crate::evidence::databases::{Databases, LeastFree};
-pub use crate::evidence::examination::Examination;
+pub use crate::evidence::examination::{Contact, Examination};
 pub use crate::evidence::intent::{Intent, Restarted};
 pub use crate::evidence::last_change::LastChange;
 pub use crate::evidence::links::BrokenLink;

@@ -196,6 +196,17 @@ impl Machines {
         ssh.check_started(&self.revealed(start)).await
     }
 
+    /// `None`: that is unknown, or the member is in a container or a pod, whose restart takes as long as a stall.
+    pub(crate) async fn has_installed_snapshot(&self, start: &HostJob) -> Option<bool> {
+        let script = Script::has_installed_snapshot(start, self.data_directory(start)?);
+        let output = match &self.driver {
+            HostDriver::Ssh(ssh) => Box::pin(ssh.ask_beside_unit(start, &script)).await?,
+            HostDriver::Process(_) => local::output(&script).await.ok()?,
+            HostDriver::Manual(_) | HostDriver::Exec(_) => return None,
+        };
+        output.trim().parse().ok()
+    }
+
     /// The hosts of all live members and all entries as they are now. Empty if the driver cannot see them.
     pub(crate) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
         let reports = match &self.driver {

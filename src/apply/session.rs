@@ -16,6 +16,7 @@ mod moves;
 mod preparations;
 mod reboot;
 mod settings;
+mod stalled_learner;
 mod upkeep;
 mod when_to_lock;
 

@@ -133,9 +133,24 @@ impl Cluster {
     }
 
     async fn hangs(&self, url: &Url) -> bool {
-        let page = self.connector.read_page(url, PING_PATH, Encoding::Identity);
-        self.connector.network.try_port(url).await == Port::Open
-            && timeout(timeouts::ANSWER, page).await.is_err()
+        self.ping(url, timeouts::ANSWER).await == Contact::Hangs
+    }
+
+    /// Adds the round trips of a new connection to `limit`.
+    pub(crate) async fn contact_soon(&self, url: &Url, limit: Duration) -> Contact {
+        self.connector.network.prepare(url).await;
+        let limit = limit + self.state().patience.new_connection();
+        self.ping(url, limit).await
+    }
+
+    async fn ping(&self, url: &Url, limit: Duration) -> Contact {
+        if self.connector.network.try_port(url).await != Port::Open {
+            return Contact::Fails;
+        }
+        match timeout(limit, self.connector.read_page(url, PING_PATH, Encoding::Identity)).await {
+            Ok(_) => Contact::Answers,
+            Err(_) => Contact::Hangs,
+        }
     }
 
     async fn contact(&self, member: &LiveMember) -> Contact {

@@ -14,7 +14,7 @@ use super::endpoint_error::{EndpointError, no_connection, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
 use super::network::Port;
-use super::{Cluster, Settings, error_message, interpret, with_timeout};
+use super::{Cluster, Settings, error_message, interpret, timeouts, with_timeout};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
@@ -107,6 +107,13 @@ impl Cluster {
     pub async fn wait_for_start(&self, client_urls: &Urls) {
         join_all(client_urls.iter().map(|url| self.status(url))).await;
         self.forget_pages();
+    }
+
+    /// Asks the leader first.
+    pub(crate) async fn is_learner(&self, member: MemberId) -> bool {
+        let list = async |mut client: Client| client.member_list().await;
+        let list = self.ask_any(timeouts::ANSWER, list).await;
+        list.is_ok_and(|list| list.0.members.iter().any(|it| it.id == member.0 && it.is_learner))
     }
 
     /// The cluster id of the process at a peer URL. `None`: nothing answers, or it requires a peer certificate.

@@ -50,10 +50,14 @@ impl Patience {
         if is_late { self.short_limit() } else { ANSWER }
     }
 
-    /// The limit for a process that may well hang. It leaves time for a new connection to the farthest member.
+    /// The limit for a process that may well hang.
     pub(super) fn short_limit(&self) -> Duration {
-        let round_trip = self.quickest.values().max().copied().unwrap_or_default();
-        ANSWER.min(ANSWER_AGAIN + 3 * round_trip)
+        ANSWER.min(ANSWER_AGAIN + self.new_connection())
+    }
+
+    /// Three round trips to the farthest member.
+    pub(super) fn new_connection(&self) -> Duration {
+        3 * self.quickest.values().max().copied().unwrap_or_default()
     }
 
     /// Records the endpoints that were late in an observation.

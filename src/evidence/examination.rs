@@ -40,13 +40,15 @@ pub(crate) enum ApplyState {
 /// What happens at a member's client URL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Contact {
+pub enum Contact {
+    /// The process serves.
     #[default]
     Answers,
     /// The kernel accepts a connection, and the process does not serve it.
     Hangs,
     /// The process answers, but not with its metrics, which wait for a lock of the database.
     Blocked,
+    /// No connection is made.
     Fails,
 }
 

@@ -73,6 +73,13 @@ impl Script {
         Self::assemble(&Recipe::check_not_forced(), job, host)
     }
 
+    /// A read-only script that prints `true` or `false`.
+    pub(super) fn has_installed_snapshot(job: &Job, data_dir: String) -> Self {
+        let main = "if has_installed_snapshot; then echo true; else echo false; fi";
+        let recipe = Recipe { verb: "inspect", main, parts: vec![Part::MemberData] };
+        Self::assemble(&recipe, job, &Host { data_dir: Some(data_dir), ..Host::default() })
+    }
+
     /// Sets the script without secrets. The journal records it instead of this one, and the outline comes from it.
     pub(super) fn recorded_as(self, withheld: Self) -> Self {
         Self { withheld: Some(withheld.text), outline: withheld.outline, ..self }

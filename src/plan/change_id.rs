@@ -29,11 +29,16 @@ impl Document {
     }
 
     /// Whether the plan's id is the digest of a text that also had a change id. The released `Plan` has no field for
-    /// that id, so a program that reads a plan and writes it again drops it.
+    /// that id or for `restartsStalledLearners`, so a program that reads a plan and writes it again drops both.
     pub(crate) fn has_lost_change_id(&self) -> bool {
         let scope = self.scope_by_record();
-        let was_its_id =
-            |id| Self { change_id: Some(id), ..self.clone() }.with_id().plan_id == self.plan_id;
+        let was_its_id = |id: String| {
+            [false, true].into_iter().any(|restarts_stalled_learners| {
+                let change_id = Some(id.clone());
+                let whole = Self { change_id, restarts_stalled_learners, ..self.clone() };
+                whole.with_id().plan_id == self.plan_id
+            })
+        };
         self.change_id.is_none()
             && [self.scope().id(), scope.id(), scope.id_without_old_values()]
                 .into_iter()

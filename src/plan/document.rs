@@ -30,6 +30,9 @@ pub struct Document {
     /// A digest of the hooks and the policies of the file that `topology` has no field for.
     #[serde(rename = "extrasDigest", default, skip_serializing_if = "Option::is_none")]
     pub(super) extras_digest: Option<String>,
+    /// `apply` may restart each new learner once, if it stalls after its snapshot. A program may skip that.
+    #[serde(rename = "restartsStalledLearners", default, skip_serializing_if = "json::is_default")]
+    pub(super) restarts_stalled_learners: bool,
     /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) requires: Requirements,
@@ -120,6 +123,7 @@ impl Document {
             plan,
             change_id: None,
             extras_digest: None,
+            restarts_stalled_learners: false,
             requires,
             hosts,
             silence: Silence::default(),

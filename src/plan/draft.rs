@@ -116,6 +116,8 @@ impl Draft {
             withheld_values: secret_values::first_withheld(&self.topology).is_some(),
             ..self.requires.clone()
         };
+        self.restarts_stalled_learners = self.topology.driver.capabilities().sees_snapshots
+            && self.steps.iter().any(|step| self.is_first_start_of_learner(step));
         self.0.with_change_id().with_id()
     }
 

@@ -1,8 +1,9 @@
-//! `policy.onFailedJoin: remove` in a plan: a requirement, and a warning that announces it.
+//! What a plan announces for a learner that does not join: one restart, and with `policy.onFailedJoin` its removal.
 
 use crate::base::finding::Finding;
 use crate::cluster::member::Role;
 use crate::cluster::op::Op;
+use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::request::Request;
 use crate::plan::{Plan, Step};
@@ -25,5 +26,17 @@ impl Plan {
             self.stages.get(step.id - 1).and_then(|stage| stage.members.get(&step.action.member));
         before.is_some_and(|member| member.role == Role::Learner)
             && matches!(step.op(), Op::Start { .. } | Op::Promote)
+    }
+
+    pub(super) fn is_first_start_of_learner(&self, step: &Step) -> bool {
+        let listed = step.member_id.and_then(|id| self.base.member(id));
+        self.is_join(step) && step.op().starts() && listed.is_none_or(|it| it.name.is_none())
+    }
+}
+
+impl Document {
+    /// Whether the plan has announced that this start may be followed by a restart.
+    pub(crate) fn may_restart_learner(&self, step: &Step) -> bool {
+        self.restarts_stalled_learners && self.is_first_start_of_learner(step)
     }
 }

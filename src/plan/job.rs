@@ -258,6 +258,11 @@ impl Job {
         Self { task: HostTask::Start { at: self.place().clone() }, ..self.clone() }
     }
 
+    /// The job that restarts the same member where this job runs.
+    pub(crate) fn restart(&self) -> Self {
+        Self { task: HostTask::Restart { at: self.place().clone(), version: None }, ..self.clone() }
+    }
+
     /// If this job starts a member that joins, and `live` shows that `owner` has been removed from its cluster, returns
     /// the job that renames that member's data.
     pub(crate) fn put_aside_removed(&self, owner: Owner, live: &Observation) -> Option<Self> {

@@ -43,6 +43,8 @@ struct Sections {
     #[serde(rename = "changeID")]
     change_id: Option<String>,
     extras_digest: Option<String>,
+    #[serde(default)]
+    restarts_stalled_learners: bool,
     hosts: Option<HostSection>,
     #[serde(default)]
     silence: Silence,
@@ -52,10 +54,16 @@ impl Document {
     /// Reads a saved plan that is intact and consistent.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         let requires = json::read::<Header>(text).map_err(unreadable)?.requirements()?;
-        let Sections { change_id, extras_digest, hosts, silence } =
+        let Sections { change_id, extras_digest, restarts_stalled_learners, hosts, silence } =
             json::read(text).map_err(unreadable)?;
         let plan = serde_json::from_str(text).map_err(unreadable)?;
-        let saved = Self { change_id, extras_digest, silence, ..Self::new(plan, requires, hosts) };
+        let saved = Self {
+            change_id,
+            extras_digest,
+            restarts_stalled_learners,
+            silence,
+            ..Self::new(plan, requires, hosts)
+        };
         if !saved.is_intact(text) {
             return Err(edited().into());
         }

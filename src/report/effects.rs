@@ -78,6 +78,10 @@ impl<'p> Effects<'p> {
             let words = "renames any data of a removed member there to `member.removed-ID`";
             effects.push(Effect::new("renames old data", words));
         }
+        if plan.may_restart_learner(step) {
+            let words = "may restart it once, if etcd stalls after its snapshot";
+            effects.push(Effect::new("may restart it once", words));
+        }
         effects.extend(self.departure(step));
         effects.extend(self.hook(Hook::AfterStart, step));
         for paused in plan.paused_api_servers().filter(|paused| paused.starts_after == step.id) {

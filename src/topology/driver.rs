@@ -50,6 +50,8 @@ pub(crate) struct Capabilities {
     pub streams_data: bool,
     /// The driver finds the data of a removed member where another one is to join, and renames it.
     pub renames_removed_data: bool,
+    /// The driver sees when a new learner has installed its snapshot, which is the moment to end its stall.
+    pub sees_snapshots: bool,
     /// etcd runs on this machine, so the files that `host.env` names can be read here.
     pub runs_locally: bool,
 }
@@ -118,11 +120,15 @@ impl Driver {
                 probes_hosts: true,
                 streams_data: true,
                 renames_removed_data: true,
+                sees_snapshots: true,
                 ..none
             },
-            DriverKind::Process => {
-                Capabilities { runs_locally: true, renames_removed_data: true, ..none }
-            }
+            DriverKind::Process => Capabilities {
+                runs_locally: true,
+                renames_removed_data: true,
+                sees_snapshots: true,
+                ..none
+            },
             DriverKind::Manual | DriverKind::Exec => none,
         }
     }

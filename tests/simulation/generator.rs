@@ -103,6 +103,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let site = Site {
         stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
         has_idle_clients: false,
+        joins_stall: seed >= REAL_SEEDS && seed % 5 == 3,
         is_kubernetes: seed >= REAL_SEEDS && seed % 7 == 2,
         driver: pick(&mut rng, &[Driver::Process, Driver::Exec]),
         hooks: install.into_iter().chain(rng.bool().then_some(HookKind::Drain)).collect(),

@@ -53,6 +53,7 @@ pub enum Alternative {
     LeadershipIsMoved,
     AFailedMoveIsUndone,
     DataIsRenamedInsteadOfWiped,
+    AStalledLearnerIsRestarted,
 }
 
 /// Something that a command is about to do.

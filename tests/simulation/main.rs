@@ -29,6 +29,7 @@ mod real;
 mod reboots;
 mod scene;
 mod shrink;
+mod stalled_learners;
 mod story;
 mod world;
 

@@ -65,6 +65,7 @@ pub struct Life {
 impl Life {
     pub fn new(story: &Story) -> Self {
         let mut world = World::new(&story.file);
+        world.joins_stall = story.site.joins_stall;
         if story.site.is_kubernetes {
             world.add_api_servers();
         }

@@ -42,6 +42,8 @@ pub struct Site {
     pub has_idle_clients: bool,
     /// Whether each of the first hosts runs an API server that uses only the member there.
     pub is_kubernetes: bool,
+    /// Whether the first process of a member that joins answers no client for 7 s.
+    pub joins_stall: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Display, EnumString)]

@@ -56,6 +56,8 @@ pub struct World {
     pub acknowledged: u64,
     /// Whether the next etcd takes 6 s to start.
     pub starts_slowly: bool,
+    /// Whether each member that joins gets a snapshot, and then stalls.
+    pub joins_stall: bool,
     /// How long an inhibitor delays each requested reboot.
     pub shutdown_delay: Duration,
     /// What must never happen, as the world has seen it.
@@ -132,6 +134,8 @@ pub struct Process {
     pub settings: Settings,
     pub started_at: Duration,
     ready_at: Duration,
+    /// It replicates before this time, but answers no client.
+    serves_at: Duration,
     /// A new process answers no client before it has had a leader.
     pub has_served: bool,
     /// The host of its leader.

@@ -44,6 +44,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 return Ok(());
             }
             self.history.last_start = Some(LastStarted::new(job.clone(), self.now()));
+            Box::pin(self.restart_if_stalled(&job)).await?;
             return self.await_settings(&job).await;
         };
         self.note(Event::Script(&script))?;

@@ -19,6 +19,7 @@ use crate::etcd::{Cluster, Lock, LockAttempt, lock_holder, lock_machine};
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::Databases;
+use crate::evidence::examination::Contact;
 use crate::evidence::features::Features;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::silence::Silence;
@@ -143,6 +144,14 @@ impl Etcd for Cluster {
 
     async fn wait_for_start(&self, client_urls: &Urls) {
         self.wait_for_start(client_urls).await;
+    }
+
+    async fn contact(&self, url: &Url, limit: Duration) -> Contact {
+        self.contact_soon(url, limit).await
+    }
+
+    async fn is_learner(&self, member: MemberId) -> bool {
+        self.is_learner(member).await
     }
 
     async fn append_entry(&self) {

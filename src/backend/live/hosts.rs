@@ -90,6 +90,10 @@ impl Hosts for Machines {
         Box::pin(self.check_started(start)).await
     }
 
+    async fn has_installed_snapshot(&self, start: &Job) -> Option<bool> {
+        self.has_installed_snapshot(start).await
+    }
+
     async fn report(&self, start: &Job, live: &Observation) -> Option<hosts::HostReport> {
         Box::pin(self.report(start, live)).await
     }

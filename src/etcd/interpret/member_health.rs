@@ -17,6 +17,9 @@ use crate::etcd::endpoint_error::{EndpointError, Presence};
 use crate::etcd::metrics::Metrics;
 use crate::etcd::peer_traffic::{Flow, SILENCE};
 
+/// `apply/session/stalled_learner.rs` has the cause.
+const STALL: &str = "it has received a snapshot, after which etcd pauses for about 7 s";
+
 impl ClusterView<'_> {
     pub(super) fn health(&self, listed: &PbMember) -> Health {
         match self.by_member.get(&MemberId(listed.id)) {
@@ -183,12 +186,11 @@ impl ClusterView<'_> {
                 endpoint_errors()
                     + "; it may still run: a peer is connected to it, or one of its ports is open"
             }
-            Health::Unknown => endpoint_errors(),
-            // The entry that publishes its name may be inside the snapshot, which wakes no waiting request. etcd tries
-            // again after its request timeout: 5 s and two election timeouts.
-            Health::Unstarted if self.has_got_snapshot(listed) => {
-                "it has received a snapshot, after which etcd pauses for about 7 s".into()
+            Health::Unknown if is_stalled && listed.is_learner && self.has_got_snapshot(listed) => {
+                format!("{}; {STALL}", endpoint_errors())
             }
+            Health::Unknown => endpoint_errors(),
+            Health::Unstarted if self.has_got_snapshot(listed) => STALL.into(),
             Health::Unstarted => {
                 "it has not started, or cannot join: see etcd's log on its machine".into()
             }

@@ -102,6 +102,18 @@ impl SshDriver {
         Some(self.gathered.hosts.of_job(job)?.facts().ok()?.data.path.clone())
     }
 
+    /// The output of a script that only reads, if a unit runs the job's etcd without a container.
+    pub(in crate::machines) async fn ask_beside_unit(
+        &self,
+        job: &Job,
+        script: &Script,
+    ) -> Option<String> {
+        self.gathered.hosts.of_job(job)?.facts().ok()?.supervisor.plain_unit()?;
+        let mut output = String::new();
+        self.client.run(script, &mut |line| output.push_str(&line)).await.ok()?;
+        Some(output)
+    }
+
     async fn perform_once(
         &self,
         job: &Job,

@@ -43,6 +43,7 @@ impl Judge {
                 let action =
                     Action { member: job.member.clone(), kind: Kind::Host(job.task.clone()) };
                 self.before_action(&action, plan, world, site);
+                self.before_restart_of_learner(job, plan, world);
                 self.before_wipe(job, plan, world, site);
                 self.before_start(job, plan, world, site);
             }
@@ -185,6 +186,7 @@ impl Judge {
             StepKind::Start | StepKind::UpdatePeerUrls => {
                 (Alternative::AFailedMoveIsUndone, "on its old host, with its old peer URLs")
             }
+            StepKind::Restart => (Alternative::AStalledLearnerIsRestarted, "may restart it once"),
             StepKind::PutAside => (Alternative::DataIsRenamedInsteadOfWiped, "renames the data"),
             _ => {
                 return self.require(
@@ -198,6 +200,7 @@ impl Judge {
             Alternative::LeadershipIsMoved => "may move leadership",
             Alternative::AFailedMoveIsUndone => "undoes a failed copy",
             Alternative::DataIsRenamedInsteadOfWiped => "may only rename the data",
+            Alternative::AStalledLearnerIsRestarted => words,
         };
         // An effect stands in a row without a number, below its step.
         let (mut numbers, mut above) = (Vec::new(), None);
@@ -262,6 +265,22 @@ impl Judge {
             format_args!("{what} hits the leader"),
         );
         true
+    }
+
+    /// A restart that is no step needs no hook and no margin only because nobody depends on that member.
+    fn before_restart_of_learner(&mut self, job: &Job, plan: &Document, world: &World) {
+        let HostTask::Restart { at, .. } = &job.task else { return };
+        if plan.steps.iter().any(|step| step.action.kind == Kind::Host(job.task.clone())) {
+            return;
+        }
+        let has_served = world.hosts[&host_number(&at.host)].process.iter().any(|it| it.has_served);
+        let mut voters = world.newest().into_iter().flat_map(|replica| replica.voters());
+        let votes = voters.any(|voter| job.live.iter().any(|live| live.id == voter.id));
+        self.require(
+            !has_served && !votes,
+            Law::CheckBeforeYouStop,
+            "a member that has served or votes is restarted without a step",
+        );
     }
 
     fn before_wipe(&mut self, job: &Job, plan: &Document, world: &World, site: &Site) {

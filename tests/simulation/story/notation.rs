@@ -24,6 +24,9 @@ impl Display for Story {
         if self.site.is_kubernetes {
             f.write_str(" clients=kubernetes")?;
         }
+        if self.site.joins_stall {
+            f.write_str(" joins=stall")?;
+        }
         if self.site.stops_slowly {
             f.write_str(" stops=slow")?;
         }
@@ -50,6 +53,7 @@ impl FromStr for Story {
                 Some(("policy", list)) => {
                     site.policies = list.split(',').map(parsed).collect::<Result<_, _>>()?;
                 }
+                Some(("joins", "stall")) => site.joins_stall = true,
                 Some(("stops", "slow")) => site.stops_slowly = true,
                 Some(("clients", "kubernetes")) => site.is_kubernetes = true,
                 Some(("clients", "idle")) => site.has_idle_clients = true,

@@ -12,8 +12,9 @@ use etcdplan::action::Action;
 use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
-    Agreement, BrokenLink, Call, Certificates, Clock, Comparison, Database, Databases, Etcd,
-    Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, Purpose, Silence, V2KeysReport, Verification,
+    Agreement, BrokenLink, Call, Certificates, Clock, Comparison, Contact, Database, Databases,
+    Etcd, Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, Purpose, Silence, V2KeysReport,
+    Verification,
 };
 use etcdplan::member::{ClusterId, MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
@@ -301,6 +302,19 @@ impl Etcd for Client {
 
     async fn append_entry(&self) {
         self.scene.with(|state| state.reaches_leader().then(|| state.world.commit(|_| ())));
+    }
+
+    async fn contact(&self, url: &Url, limit: Duration) -> Contact {
+        self.sleep(limit).await;
+        self.scene.with(|state| match &state.world.host(host_number(url.host())).process {
+            Some(process) if process.has_served => Contact::Answers,
+            Some(_) => Contact::Hangs,
+            None => Contact::Fails,
+        })
+    }
+
+    async fn is_learner(&self, member: MemberId) -> bool {
+        self.world(|world| Some(world.leading()?.member(member)?.role)) == Some(Role::Learner)
     }
 
     async fn wait_for_start(&self, _: &Urls) {

@@ -374,6 +374,13 @@ impl Hosts for Machines {
         Ok(())
     }
 
+    async fn has_installed_snapshot(&self, start: &Job) -> Option<bool> {
+        self.0.with(|State { world, .. }| {
+            let has_joined = world.reach(&start.place().host).ok()?.leader().is_some();
+            world.joins_stall.then_some(has_joined)
+        })
+    }
+
     async fn report(&self, _: &Job, _: &Observation) -> Option<HostReport> {
         None
     }

@@ -135,7 +135,7 @@ impl World {
             };
             let is_converting =
                 data.replica.downgrade.is_some_and(|(_, since)| self.now <= since + 4 * SECOND);
-            self.now < process.ready_at || process.stands_since.is_some() || is_converting
+            self.now < process.serves_at || process.stands_since.is_some() || is_converting
         };
         !self
             .hosts
@@ -313,7 +313,7 @@ impl World {
             let Some((_, replica)) = followers.get(number) else { continue };
             data.replica = Rc::clone(replica);
             data.file_size = data.file_size.max(replica.in_use());
-            (process.has_served, process.stands_since) = (true, None);
+            (process.has_served, process.stands_since) = (process.serves_at <= self.now, None);
             host.untried_since.take_if(|since| process.started_at > *since);
             if process.minor < replica.version {
                 host.process = None;

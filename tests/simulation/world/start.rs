@@ -31,6 +31,7 @@ impl World {
         if host_number(settings.peer_urls.first_host()) != number {
             return Err("failed to start etcd: listen tcp: bind: cannot assign requested address");
         }
+        let stalls = host.data.is_none() && settings.token.is_none() && self.joins_stall;
         self.open_data(number, &settings, minor)?;
         let takes = if std::mem::take(&mut self.starts_slowly) { 6 * SECOND } else { START };
         // Two processes of a member never have the same start time, nor times exactly a second apart.
@@ -42,6 +43,7 @@ impl World {
             settings,
             started_at,
             ready_at,
+            serves_at: if stalls { started_at + 7 * SECOND } else { ready_at },
             has_served,
             leader,
             stands_since,

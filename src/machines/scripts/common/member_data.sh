@@ -54,6 +54,14 @@ data() {
   esac
 }
 
+# The leader's database arrives as *.snap.db. etcd records it in *.snap and in the log, and then renames it.
+has_installed_snapshot() {
+  set -- "$DATA_DIR"/member/snap/*.snap
+  [ -e "$1" ] || return
+  set -- "$DATA_DIR"/member/snap/*.snap.db
+  [ ! -e "$1" ]
+}
+
 # etcd makes its log in a folder beside WAL_DIR, and renames that. One call makes their parent and gives it away: a
 # later run would take a folder that was left to root for the operator's.
 make_log_parent() {

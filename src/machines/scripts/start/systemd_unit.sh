@@ -9,7 +9,11 @@ start_unit() {
     invocation=$(property InvocationID)
     [ -n "$(property Job)" ] || break
     opened=$(find "/proc/$(property MainPID)/fd" -lname '*.wal' 2>/dev/null || true)
-    [ "$round" -lt 20 ] || [ -z "$opened" ] || break
+    if [ -n "$opened" ]; then
+      [ "$round" -lt 20 ] || break
+      # A learner may now stall for 7 s, which the run ends with a restart.
+      if [ "$IS_NEW" = yes ] && has_installed_snapshot; then break; fi
+    fi
     sleep 0.1
   done
   case $(property Job)/$(property ActiveState)/$(property SubState) in

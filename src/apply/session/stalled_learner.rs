@@ -1,0 +1,70 @@
+//! Ends the stall of a new learner with one restart.
+//!
+//! A member serves only once it has applied the entry that publishes its name. If that entry arrives inside the leader's
+//! snapshot, nothing wakes the member, and it proposes the entry again after 7 s. A new process proposes it at once.
+
+use std::time::Duration;
+
+use crate::apply::Event;
+use crate::apply::operator::Operator;
+use crate::apply::run_loop::Environment as _;
+use crate::apply::session::Session;
+use crate::backend::{Backend, Etcd as _, Hosts as _};
+use crate::base::finding::Finding;
+use crate::base::text::Text;
+use crate::base::url::Url;
+use crate::evidence::examination::Contact;
+use crate::plan::job::Job;
+
+/// Later after its start, etcd's own next attempt is as quick as a restart.
+const WORTHWHILE: Duration = Duration::from_secs(4);
+
+/// The pause between two looks for the snapshot.
+const INTERVAL: Duration = Duration::from_millis(50);
+
+/// A learner that has not stalled serves this soon after it has installed its snapshot.
+const GRACE: Duration = Duration::from_millis(150);
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Follows the job that has just started a member. A learner has no vote and no clients, so no hook is due.
+    pub(super) async fn restart_if_stalled(&mut self, start: &Job) -> Result<(), Finding> {
+        let step = self.plan.steps.iter().find(|step| Some(step.id) == start.step);
+        let url = start.entry.iter().flat_map(|it| &it.client_urls).find(|url| !url.is_socket());
+        let (Some(step), Some(url), Some(learner)) = (step, url, &start.live) else {
+            return Ok(());
+        };
+        let end = self.now() + WORTHWHILE;
+        let is_due = self.plan.may_restart_learner(step)
+            && start.is_new()
+            && self.stalls(start, url, end).await
+            // Somebody else may have promoted it, or this process may have been suspended.
+            && self.etcd.is_learner(learner.id).await
+            && self.now() < end;
+        if !is_due {
+            return Ok(());
+        }
+        self.confirm_lock().await?;
+        self.tell(format!("restarting {}: etcd has stalled after its snapshot", start.member))?;
+        let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
+        self.backend.hosts().perform(&start.restart(), &self.progress.seen, &mut on_line).await
+    }
+
+    /// Whether the learner installs a snapshot before `end`, and answers nothing before or just after that.
+    async fn stalls(&self, start: &Job, url: &Url, end: Duration) -> bool {
+        while self.now() < end
+            && let Some(is_installed) = self.backend.hosts().has_installed_snapshot(start).await
+        {
+            if is_installed {
+                // As in `wake_started_member`.
+                self.etcd.append_entry().await;
+                return self.etcd.contact(url, GRACE).await == Contact::Hangs;
+            }
+            match self.etcd.contact(url, INTERVAL).await {
+                Contact::Answers | Contact::Blocked => break,
+                Contact::Fails => self.etcd.sleep(INTERVAL).await,
+                Contact::Hangs => {}
+            }
+        }
+        false
+    }
+}
