@@ -39,7 +39,7 @@ use member_list::{MembersById, RaftSnapshot};
 use wal::Wal;
 
 pub use backup::read_backup;
-pub(crate) use backup::{disable_authentication, ends_with_digest, members_in_database};
+pub(crate) use backup::{disable_authentication, members_in_database};
 pub(crate) use backup_contents::{Contents, contents};
 pub(crate) use excerpt::{DatabaseExcerpt, Wanted};
 pub(crate) use histories::{DatabaseReader, LocalDatabases, add_histories};

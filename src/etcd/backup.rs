@@ -10,7 +10,6 @@ use etcd_client::{Client, SnapshotResponse, SnapshotStreaming};
 use sha2::{Digest as _, Sha256};
 use tokio::fs::File;
 use tokio::io::{AsyncWriteExt as _, BufWriter};
-use tokio::task::spawn_blocking;
 
 use super::login::is_auth_error;
 use super::{Cluster, error_message, with_timeout};
@@ -18,7 +17,6 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::storage::ends_with_digest;
 
 /// How long the snapshot stream may stall. The member's disk may be busy with other work.
 const SILENCE: Duration = Duration::from_secs(30);
@@ -54,15 +52,8 @@ impl Cluster {
         // The temporary file is readable only by its owner, and is deleted if the backup fails.
         let partial = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
         let mut received = File::from_std(partial.reopen()?);
-        self.receive(endpoint, &mut received, |_| {}).await?;
-        let written = partial.reopen()?;
-        let size = written.metadata()?.len();
-        // Hash on another thread while the file is synced, so that lock renewal keeps running.
-        let is_whole = spawn_blocking(move || ends_with_digest(&written));
+        let size = self.stream(endpoint, &mut received).await?;
         received.sync_all().await?;
-        if !is_whole.await?? {
-            return Err(format!("the SHA-256 digest does not match, after {size} bytes").into());
-        }
         partial.persist_noclobber(file)?;
         // The new name must survive a power failure, too.
         fs::File::open(folder)?.sync_all()?;
@@ -91,16 +82,17 @@ impl Cluster {
     pub(crate) async fn stream_backup(
         &self,
         live: &Observation,
-        out: File,
+        mut out: File,
     ) -> Result<u64, Finding> {
         let (member, endpoint) = backup_source(live)?;
-        self.stream(endpoint, out).await.map_err(|error| {
+        self.stream(endpoint, &mut out).await.map_err(|error| {
             failed(&format!("cannot back up {member} to standard output"), &error.to_string())
                 .detail("the output written so far is not a valid backup")
         })
     }
 
-    async fn stream(&self, endpoint: &Url, out: File) -> Result<u64> {
+    /// Checks the digest while the database arrives.
+    async fn stream(&self, endpoint: &Url, out: &mut File) -> Result<u64> {
         let mut snapshot = self.snapshot(endpoint).await?;
         let (mut out, mut end) = (BufWriter::with_capacity(1 << 20, out), HeldBack::default());
         while let Some(message) = self.next_part(endpoint, &mut snapshot).await? {

@@ -90,11 +90,6 @@ pub(super) fn broken(path: &Path, reason: impl Display) -> Finding {
         .help("take another backup, or copy this one again")
 }
 
-/// Whether the last 32 bytes are the SHA-256 digest of the rest, as in a snapshot that etcd sends.
-pub(crate) fn ends_with_digest(file: &File) -> io::Result<bool> {
-    Ok(Digests::read(file)?.is_at_end)
-}
-
 /// The digests that are computed in one pass over a file.
 struct Digests {
     /// Whether the file ends with the digest of the rest.

@@ -9,7 +9,7 @@ fn only_whole_content_is_kept() {
     let is_whole = |bytes: &[u8]| {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(bytes).and_then(|()| file.rewind()).unwrap();
-        ends_with_digest(&file).unwrap()
+        Digests::read(&file).unwrap().is_at_end
     };
     let database: Vec<u8> = (0..=255).cycle().take(10_000).collect();
     let whole = [database.as_slice(), &Sha256::digest(&database)].concat();
