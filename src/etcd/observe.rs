@@ -1,12 +1,13 @@
 //! Observes a cluster once: queries all members concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
 use std::time::Duration;
 
 use etcd_client::proto::{PbMember, PbStatusResponse};
 use etcd_client::{Client, Error, GetOptions, MemberListResponse};
 use futures_util::future::{join, join_all};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::answers::{Answer, Answers};
 use super::connect::Encoding;
@@ -29,6 +30,9 @@ use crate::evidence::links::BrokenLink;
 /// A member that answers within this time is on the local network, where compressing the metrics page takes
 /// longer than sending it. For a distant member, compression saves three round trips.
 const NEAR: Duration = Duration::from_millis(10);
+
+/// How often a survivor is asked for its leader while a read hangs.
+const LEADER_POLL: Duration = Duration::from_millis(50);
 
 /// The outcome of reading the record of the last apply from one member.
 pub(super) struct ReadOutcome {
@@ -204,7 +208,12 @@ impl Cluster {
         let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
         let queried = async {
             let status = if let Some(early) = early { early? } else { status.await? };
-            Ok((self.ask_voter(endpoint, &status).await, status))
+            let leaderless = tokio::select! {
+                biased;
+                answer = Box::pin(self.ask_voter(endpoint, &status)) => return Ok((answer, status.clone())),
+                later = Box::pin(self.loss_of_leader(endpoint, &status)) => later,
+            };
+            Ok((Box::pin(self.ask_voter(endpoint, &leaderless)).await, leaderless))
         };
         // Fetch the metrics concurrently: they take longer than all other requests together.
         let (mut metrics, queried) = join(self.metrics(endpoint, encoding), queried).await;
@@ -265,6 +274,22 @@ impl Cluster {
         }
     }
 
+    /// Just after a quorum is lost, a survivor still names a leader, and a read hangs until its timeout. Returns the
+    /// status in which the survivor itself reports that loss. In any other cluster, the read waits out an election.
+    async fn loss_of_leader(&self, endpoint: &Url, first: &PbStatusResponse) -> PbStatusResponse {
+        if self.settings.lost.members.is_empty() || !has_leader(first) {
+            return pending().await;
+        }
+        loop {
+            sleep(LEADER_POLL).await;
+            if let Ok(status) = self.status(endpoint).await
+                && !has_leader(&status)
+            {
+                return status;
+            }
+        }
+    }
+
     /// Asks for the status, and records how long the answer took.
     async fn timed_status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
         let began = Instant::now();
@@ -286,8 +311,7 @@ impl Cluster {
             return None;
         }
         // Without a leader, a linearizable read would take seconds and then fail.
-        let has_leader = !status.errors.iter().any(|error| error.contains(NO_LEADER));
-        let read = self.read(endpoint, has_leader).await;
+        let read = self.read(endpoint, has_leader(status)).await;
         let list = async |mut client: Client| client.member_list().await;
         Some(VoterAnswer { read, list: self.ask(endpoint, self.limit(endpoint), list).await })
     }
@@ -340,6 +364,10 @@ impl Cluster {
             },
         }
     }
+}
+
+fn has_leader(status: &PbStatusResponse) -> bool {
+    !status.errors.iter().any(|error| error.contains(NO_LEADER))
 }
 
 /// Logs each endpoint from which the observation has taken nothing.
