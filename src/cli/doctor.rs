@@ -1,6 +1,7 @@
 //! `etcdplan doctor`: why a member is down, why a cluster is slow, and what fills it.
 
 use std::path::Path;
+use std::time::Duration;
 
 use futures_util::future::{OptionFuture, join};
 use tokio::fs::File;
@@ -23,8 +24,9 @@ use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
 use crate::evidence::keyspace::Keyspace;
 use crate::evidence::recording::Evidence;
-use crate::gather::look::look;
+use crate::gather::look::{START, look_and_tell};
 use crate::gather::status::assess;
+use crate::report::doctor::first_verdict;
 use crate::report::{Checkup, Depth, Status, code};
 use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
@@ -73,7 +75,10 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     };
     match (measuring.await, source) {
         (Err(why), Some(source)) if why.iter().all(hosts::may_be_outage) => {
-            console.redraw("Reading the hosts");
+            // In JSON, these findings may yet become the document on standard error.
+            if let (Some(first), false) = (why.first(), console.reports_json) {
+                console.note(format!("So far: {}. Reading the hosts.", first.message.as_str()));
+            }
             let examined = source.examine(None).await?;
             let (mut verdict, evidence) =
                 (examined.verdict(&Evidence::default()), examined.evidence);
@@ -98,7 +103,16 @@ async fn measure(
 ) -> Result<Checkup, Vec<Finding>> {
     let topology = wanted.map(|wanted| &wanted.topology);
     let named = topology.map(|topology| &topology.cluster);
-    let before = observe(cluster).await?;
+    let mut told = None;
+    let tell = &mut |live: &Observation| {
+        let is_meant = named.is_none_or(|named| named.check_id(live).is_ok());
+        let verdict = first_verdict(live);
+        if is_meant && verdict != told {
+            verdict.iter().for_each(|line| console.note(line.clone()));
+            told = verdict;
+        }
+    };
+    let before = observe(cluster, Duration::ZERO, tell).await?;
     named.map(|named| named.check_id(&before)).transpose()?;
     console.redraw(&format!("Watching the members for {} s", args.window));
     let read_hosts = async |live| OptionFuture::from(source.map(|it| it.examine(Some(live)))).await;
@@ -108,9 +122,10 @@ async fn measure(
     let (mut seen, on_hosts) =
         join(cluster.examine(&before, topology, args.window), meanwhile).await;
 
-    // A member may have failed in the window.
+    // A member may have failed in the window. One that was down before has had its time to start.
     let began = Instant::now();
-    let live = observe(cluster).await.map_err(|findings| {
+    let already = if is_well { Duration::ZERO } else { START };
+    let live = observe(cluster, already, tell).await.map_err(|findings| {
         let earlier = "the cluster still answered when the window began";
         findings.into_iter().map(|finding| finding.detail(earlier)).collect::<Vec<_>>()
     })?;
@@ -169,8 +184,12 @@ async fn measure(
     Ok(checkup)
 }
 
-async fn observe(cluster: &Cluster) -> Result<Observation, Vec<Finding>> {
-    let findings = match look(cluster).await {
+async fn observe(
+    cluster: &Cluster,
+    already: Duration,
+    tell: &mut (dyn FnMut(&Observation) + Send),
+) -> Result<Observation, Vec<Finding>> {
+    let findings = match look_and_tell(cluster, already, tell).await {
         Ok(live) => return Ok(live),
         Err(findings) => findings,
     };

@@ -13,15 +13,24 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 const ELECTION: Duration = Duration::from_secs(12);
 
 /// How long a member may take to start, and the others to connect to it.
-pub(super) const START: Duration = Duration::from_secs(3);
+pub(crate) const START: Duration = Duration::from_secs(3);
 
 /// The pause between two observations.
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Observes a cluster for a read-only command. The caller does not retry, so every finding is an error.
 pub async fn look(cluster: &impl Etcd) -> Result<Observation, Vec<Finding>> {
+    look_and_tell(cluster, Duration::ZERO, &mut |_| {}).await
+}
+
+/// Like [`look`], for a command that has `already` watched the cluster. `tell` gets each observation on the way.
+pub(crate) async fn look_and_tell(
+    cluster: &impl Etcd,
+    already: Duration,
+    tell: &mut (dyn FnMut(&Observation) + Send),
+) -> Result<Observation, Vec<Finding>> {
     let as_error = |finding| Finding { severity: Severity::Error, ..finding };
-    let live = look_until_settled(cluster, Duration::ZERO).await;
+    let live = look_until_settled(cluster, already, tell).await;
     live.map_err(|findings| findings.into_iter().map(as_error).collect())
 }
 
@@ -58,6 +67,7 @@ pub(super) async fn while_counting_traffic<T>(
 pub(super) async fn look_until_settled(
     cluster: &impl Etcd,
     already: Duration,
+    tell: &mut (dyn FnMut(&Observation) + Send),
 ) -> Result<Observation, Vec<Finding>> {
     let began = cluster.now();
     loop {
@@ -70,6 +80,7 @@ pub(super) async fn look_until_settled(
             look = cluster.look().await;
         }
         let mut live = look?;
+        tell(&live);
         let (waited, has_quorum) =
             (already + cluster.now().saturating_sub(began), live.standing().has_quorum());
         // A starting member runs but does not answer yet, or its peers have not connected to it yet.

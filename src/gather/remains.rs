@@ -82,7 +82,7 @@ async fn add_members(
     };
     let is_down = shows_majority_down(&remains.survey, topology, &lost, &cluster).await;
     let waited = cluster.now().saturating_sub(began) + if is_down { START } else { Duration::ZERO };
-    let live = match look_until_settled(&cluster, waited).await {
+    let live = match look_until_settled(&cluster, waited, &mut |_| {}).await {
         Ok(live) => live,
         // Continue only if no member answers. A member that rejects us may be alive.
         Err(findings) if findings.iter().all(is_silence) => return Ok(None),

@@ -11,8 +11,8 @@ use crate::base::amount::now;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::Help;
 use crate::base::text::Text;
-use crate::cluster::member::{ClusterId, MemberId};
-use crate::cluster::observation::LastApply;
+use crate::cluster::member::{ClusterId, Health, MemberId};
+use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, Incident};
 use crate::diagnosis::{diagnose, needs_action};
@@ -72,6 +72,28 @@ pub fn checkup_page(name: &str, time: &str, seen: Examination) -> String {
 /// The same as text, without `-v`.
 pub fn checkup_text(name: &str, time: &str, seen: Examination) -> String {
     Checkup::new(name, time, diagnose(&seen), seen).text(Depth::Normal)
+}
+
+/// What one observation shows, if a member does not serve. It advises nothing: a member without an answer may only be slow.
+pub(crate) fn first_verdict(live: &Observation) -> Option<Text> {
+    let mut unwell: Vec<_> =
+        live.members.iter().filter(|it| it.health != Health::Healthy).collect();
+    if unwell.is_empty() {
+        return None;
+    }
+    unwell.sort_by_key(|member| &member.name);
+    let states = unwell.iter().map(|member| match member.health {
+        Health::Unstarted => format!("{member} has not started"),
+        _ if member.endpoint.is_none() => format!("{member} has not answered"),
+        _ => format!("{member} is not healthy"),
+    });
+    let states = states.collect::<Vec<_>>().join(", ");
+    let standing @ Standing { voters, healthy } = live.standing();
+    let quorum = if standing.has_quorum() { "a quorum" } else { "no quorum" };
+    Some(
+        format!("So far: {states}. Healthy voters: {healthy} of {voters}, which is {quorum}.")
+            .into(),
+    )
 }
 
 impl Checkup {

@@ -84,6 +84,10 @@ impl HttpPort {
             if reading < INTERVALS && Instant::now() > window.at(reading + 1, INTERVALS) {
                 continue;
             }
+            // One that has hung for the whole window is not waited for again.
+            if reading == INTERVALS && readings.pages.is_empty() && readings.missed > 0 {
+                break;
+            }
             sleep_until(window.at(reading, INTERVALS)).await;
             let began = Instant::now();
             let Some(page) = self.metrics().await else {
