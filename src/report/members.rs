@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use similar::{ChangeTag, TextDiff};
+use similar::ChangeTag;
+use similar::algorithms::{Capture, Replace, lcs};
 
 use crate::base::text::Text;
 use crate::base::url::Urls;
@@ -121,8 +122,13 @@ pub(super) fn difference(plan: &Plan) -> Option<Section> {
         (before != after).then_some((before, after))
     });
     let (before, after): (String, String) = both.unzip();
-    let difference = TextDiff::from_lines(&before, &after);
-    let rows = difference.iter_all_changes().map(|line| {
+    let [before, after] = [&before, &after].map(|text| text.lines().collect::<Vec<_>>());
+    // `TextDiff` would compile every algorithm of that crate, several times.
+    let mut found = Replace::new(Capture::new());
+    let Ok(()) =
+        lcs::diff_deadline_raw(&mut found, &before, 0..before.len(), &after, 0..after.len(), None);
+    let edits = found.into_inner().into_ops();
+    let rows = edits.iter().flat_map(|edit| edit.iter_changes(&before, &after)).map(|line| {
         let sign = match line.tag() {
             ChangeTag::Equal => Sign::Same,
             ChangeTag::Delete => Sign::Remove,
