@@ -65,7 +65,7 @@ fn missing_metrics(seen: &Examination) -> Option<Finding> {
     members.first()?;
     let message =
         format!("the disk, links and process of {} could not be checked", listed(members));
-    let finding = Finding::error("W0730", message)
+    let finding = Finding::problem("W0730", message)
         .detail("the client URL does not serve the member's `/metrics`, as with a proxy or `--listen-client-http-urls`")
         .detail("or the link from this machine is too slow for that page; to rule that out, run doctor closer to the cluster")
         .help("pass a topology file whose `host.env` has the member's `ETCD_LISTEN_CLIENT_HTTP_URLS` or `ETCD_LISTEN_METRICS_URLS`, such as `http://0.0.0.0:2381`");

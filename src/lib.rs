@@ -175,13 +175,13 @@
 //! | a field of the topology file | its section in `topology/`, and `topology/validate.rs`; for a local path, `topology/paths.rs` |
 //! | a rule | one function in `safety/`, listed in `safety.rs` |
 //! | evidence for a rule | `evidence/recording.rs`, `safety/evidence.rs`; `gather.rs` and `apply/session/evidence.rs` collect it |
-//! | a kind of step | `cluster/op.rs`; the compiler then points to the model, the rule book, the report, the run and the simulation |
+//! | a kind of step | `cluster/op.rs`, and its saved form in `cluster/op/stored.rs`; the compiler then points to the model, the rule book, the report, the run and the simulation |
 //! | a kind of plan | `Task` in `plan/request.rs`, a planner in `plan/`, and `Purpose` in `plan/purpose.rs`, and its row in the matrix of laws |
 //! | a driver | `DriverKind` and its capabilities in `topology/driver.rs`, and a module in `machines/` |
 //! | a place that settings are stored in | a reader and an editor in `config/` |
 //! | a check of a host | one function in `plan/start_obstacles/`; its evidence in `machines/ssh/probe/` |
 //! | something that a member reports | `cluster/observation.rs`, and `etcd/interpret.rs` |
-//! | an error code | the place that decides, and a section in `base/errors.md` |
+//! | an error code | the place that decides, a section in `base/errors.md`, and for a warning its stake in `report/finding_order.rs` |
 
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub mod apply;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::apply::run::{Observed, Run};
 use crate::apply::{Event, Next, RunOptions};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
 use crate::plan::document::Document;
@@ -72,7 +72,7 @@ pub async fn run_plan(
         }
         if outdated >= MOST_OUTDATED && matches!(next, Next::Act(_)) {
             let message = "observing the cluster takes so long that the result is out of date";
-            next = Next::End(Err(Finding::error("E0432", message).into()));
+            next = Next::End(Err(Finding::error(code::LOST_LOCK, message).into()));
         }
         match next {
             Next::Act(action) => {

@@ -97,9 +97,20 @@ impl Finding {
         Self::new(Severity::Error, code, message)
     }
 
+    /// Something that `doctor` wants action for, although it has the code of a warning.
+    pub(crate) fn problem(code: &'static str, message: impl Into<Text>) -> Self {
+        Self::new(Severity::Error, code, message)
+    }
+
     fn new(severity: Severity, code: &'static str, message: impl Into<Text>) -> Self {
-        let (details, help, at) = (Vec::new(), Vec::new(), Vec::new());
-        Self { severity, code: code.into(), message: message.into(), details, help, at }
+        Self {
+            severity,
+            code: code.into(),
+            message: message.into(),
+            details: Vec::new(),
+            help: Vec::new(),
+            at: Vec::new(),
+        }
     }
 
     /// Adds a line of evidence.

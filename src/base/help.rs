@@ -201,6 +201,19 @@ impl fmt::Display for Help {
 mod tests {
     use super::*;
 
+    /// Saved plans have these sentences, and would be rendered differently after a rewording.
+    #[test]
+    fn released_remedies_are_recognized() {
+        for released in [
+            "free space: `etcdplan apply -f FILE --free-space`",
+            "if a majority is lost for good: `etcdplan recover -f FILE`",
+            "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
+            "name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`",
+        ] {
+            assert!(Remedy::stored_as(&released.into()).is_some(), "{released}");
+        }
+    }
+
     proptest::proptest! {
         #[test]
         fn a_help_keeps_its_text(words in "(`|`|--|-|=| |a|etcdplan |host\\.){0,12}") {

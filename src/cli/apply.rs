@@ -22,7 +22,7 @@ use crate::apply::expected_change_id::check_is_expected;
 use crate::apply::live::Access;
 use crate::apply::session::{SessionFlags, run_session};
 use crate::backend::journal::{self, Journal};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cli::args::{Apply, Format, Lock, TextOrJson};
 use crate::cli::console::Console;
@@ -72,7 +72,9 @@ fn apply_one(
 ) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
     if args.expected_ids().count() > 1 {
-        return Err(Finding::error("E0001", "`--expect` has several ids for one cluster").into());
+        return Err(
+            Finding::error(code::USAGE, "`--expect` has several ids for one cluster").into()
+        );
     }
     let (wanted, input) = read_input(args)?;
     let expected = args.expected_ids().next().map(String::as_str);
@@ -217,7 +219,7 @@ impl Notices for Console {
 fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
     if let Some(until) = args.until.filter(|until| *until > plan.steps.len()) {
         let message = format!("there is no step {until}: the plan has {}", plan.steps.len());
-        return Err(Finding::error("E0001", message));
+        return Err(Finding::error(code::USAGE, message));
     }
     let options = RunOptions::from(plan);
     let step_timeout = args.step_timeout.map_or(options.step_timeout, |time| time.0);

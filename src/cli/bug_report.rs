@@ -8,7 +8,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::{self, time::Uptime};
 use tracing_subscriber::layer::SubscriberExt as _;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::HOW_TO_REPORT;
 use crate::evidence::debug_log;
 
@@ -21,7 +21,7 @@ pub(super) fn start_log() -> Result<(), Finding> {
     };
     if level != "debug" {
         let message = format!("invalid value `{}` for `ETCDPLAN_LOG`", level.display());
-        return Err(Finding::error("E0001", message)
+        return Err(Finding::error(code::USAGE, message)
             .help("set `ETCDPLAN_LOG=debug` for a log, or unset the variable"));
     }
     let lines = fmt::layer().with_writer(io::stderr).with_timer(Uptime::default());

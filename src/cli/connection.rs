@@ -116,7 +116,7 @@ impl Connection {
         )?;
         if settings.endpoints.is_empty() {
             let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
-            return Err(Finding::error("E0001", "no cluster given").help(help));
+            return Err(Finding::error(code::USAGE, "no cluster given").help(help));
         }
         Ok(settings)
     }
@@ -170,7 +170,7 @@ impl Connection {
         let has_tls = self.cacert.is_some() || self.cert.is_some();
         let endpoints: Urls = self.endpoints.iter().map(|url| endpoint(url, has_tls)).collect();
         if let Some((_, problem)) = endpoints.problems().next() {
-            let finding = Finding::error("E0001", format!("invalid endpoint{problem}"));
+            let finding = Finding::error(code::USAGE, format!("invalid endpoint{problem}"));
             return Err(finding.help("write it as `https://10.0.4.11:2379`"));
         }
         let name = |user: &String| user.split(':').next().unwrap_or_default().to_owned();

@@ -19,7 +19,7 @@ use miette::{
 };
 use textwrap::{WordSeparator, WordSplitter};
 
-use crate::base::finding::{Finding, Location, Severity};
+use crate::base::finding::{Finding, Location, Severity, code};
 use crate::base::text::{Text, acts, without_userinfo};
 use crate::report::label;
 
@@ -76,7 +76,7 @@ pub(super) fn usage(error: &clap::Error) -> Finding {
     };
     let help = paragraphs.flat_map(str::lines).map(str::trim);
     let help = help.map(|line| line.trim_start_matches("tip: ").trim_start_matches("Usage: "));
-    let finding = Finding::error("E0001", message).details(lines);
+    let finding = Finding::error(code::USAGE, message).details(lines);
     help.fold(finding, Finding::help)
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::spelling::nearest;
 use crate::base::text::Text;
 use crate::cli::Exit;
@@ -44,7 +44,7 @@ fn find(asked: &str) -> Result<&'static str, Finding> {
             Some(code) => format!("did you mean `{code}`?"),
             None => "list all codes: `etcdplan explain`".to_owned(),
         };
-        Finding::error("E0001", format!("unknown code `{asked}`")).help(help)
+        Finding::error(code::USAGE, format!("unknown code `{asked}`")).help(help)
     })
 }
 

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf, absolute};
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cluster::observation::Observation;
@@ -181,7 +181,7 @@ pub(super) fn refuse_flags(for_one_cluster: &[(bool, &str)]) -> Result<(), Findi
         return Ok(());
     };
     Err(Finding::error(
-        "E0001",
+        code::USAGE,
         format!("`{flag}` is for one cluster, and there are several files"),
     ))
 }

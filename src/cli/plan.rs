@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
 use crate::cli::connection::Connection;
 use crate::cli::console::Console;
@@ -102,7 +102,7 @@ pub(super) fn files_to_plan<'f>(
     if let Some(list) = &args.changed {
         if list == Path::new("-") && args.file.contains(list) {
             let message = "`--file` and `--changed` cannot both read standard input";
-            return Err(Finding::error("E0001", message));
+            return Err(Finding::error(code::USAGE, message));
         }
         let changed = ChangedPaths::read(list)?;
         // A misspelt argument must fail, or no change would ever touch its clusters.
@@ -177,7 +177,7 @@ impl<'a> OneFile<'a> {
         let live = file::observation(&recording)?;
         if (args.hosts.check_hosts || args.hosts.sync_settings) && live.evidence.hosts.is_none() {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
-            return Err(Finding::error("E0001", message)
+            return Err(Finding::error(code::USAGE, message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
                 .into());
         }

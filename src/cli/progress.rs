@@ -182,7 +182,7 @@ impl Operator for ProgressView {
         let next = before.doing();
         let question = format!("    Next: {next}. Press Enter to continue, anything else to stop");
         if self.ask(question).await.is_none_or(|answer| !answer.is_empty()) {
-            return Err(Finding::error("E0430", "interrupted"));
+            return Err(Finding::error(code::INTERRUPTED, "interrupted"));
         }
         Ok(true)
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::backend::journal::{self, LineKind, ShownLine};
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cli::args::{Format, Show};
 use crate::cli::console::Console;
@@ -33,7 +33,7 @@ pub(super) fn run(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
 fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
     if !matches!(args.output.format, Format::Text | Format::Json) || !args.output.write.is_empty() {
         let message = "the list of runs is printed as text or JSON: for other formats, name a plan";
-        return Err(Finding::error("E0001", message).into());
+        return Err(Finding::error(code::USAGE, message).into());
     }
     let mut runs = Vec::new();
     let mut paths = journals::all()?;
@@ -89,7 +89,7 @@ fn journal(path: &Path, args: &Show, console: Console) -> Result<Exit, Vec<Findi
         _ if is_text => Exit::Done,
         _ => {
             let message = "`--format` is for plans, and this journal holds none";
-            return Err(Finding::error("E0001", message).into());
+            return Err(Finding::error(code::USAGE, message).into());
         }
     };
     if is_text {

@@ -27,7 +27,7 @@ use crate::topology::Topology;
 pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.watch.is_some() && args.format == StatusFormat::Prometheus {
         let message = "`--watch` prints text or JSON: write metrics with a timer instead";
-        return Err(Finding::error("E0001", message).into());
+        return Err(Finding::error(code::USAGE, message).into());
     }
     if fleet::is_many(&args.file, args.recursive) {
         return run_for_many(args, console);

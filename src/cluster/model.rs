@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::Remedy;
 use crate::base::text::Text;
 use crate::base::url::Urls;
@@ -292,7 +292,7 @@ impl ClusterModel {
             None => |health| health.may_run() && health != Health::Unknown,
         };
         let finding = if !most(Health::may_run) {
-            Finding::not_yet("E0301", "the cluster has no quorum")
+            Finding::not_yet(code::QUORUM_LOST, "the cluster has no quorum")
                 .help("start the members that are down: a majority brings the cluster back")
                 .help("if their data is lost for good: `etcdplan recover -f FILE`")
         } else if most(could_work) {
@@ -305,14 +305,17 @@ impl ClusterModel {
         } else if self.leader.is_some()
             && most(|health| matches!(health, Health::Healthy | Health::Corrupt))
         {
-            Finding::not_yet("E0301", "too few voters are healthy, because a corrupt member does not count")
+            Finding::not_yet(code::QUORUM_LOST, "too few voters are healthy, because a corrupt member does not count")
                 .help("start a member that is down: `--restart NAME`")
                 .help("if the members that are down are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`")
         } else if self.leader.is_some() {
-            look_elsewhere(Finding::not_yet("E0303", "too few voters can be reached from here"))
+            look_elsewhere(Finding::not_yet(
+                code::QUORUM_UNSEEN,
+                "too few voters can be reached from here",
+            ))
         } else {
             let message = "quorum may be lost: too few voters answer, and no leader was seen";
-            look_elsewhere(Finding::not_yet("E0303", message))
+            look_elsewhere(Finding::not_yet(code::QUORUM_UNSEEN, message))
                 .help("start the members that are down: a majority brings the cluster back")
                 .help(Remedy::Recover)
         };

@@ -148,7 +148,7 @@ fn stalls(seen: &Examination) -> Option<Finding> {
         let late = member.speed.as_ref()?.late_heartbeats.in_window();
         (late > 0).then(|| format!("heartbeats that {member} has sent late in the window: {late}"))
     });
-    let finding = Finding::error(
+    let finding = Finding::problem(
         "W0717",
         format!("etcd stalls on {names}: it gets too little CPU, or is paused"),
     )

@@ -93,7 +93,7 @@ fn early_elections(seen: &Examination) -> Option<Finding> {
     let waiters =
         listed(timings.filter(|(_, _, timeout)| *timeout == patience).map(|(member, ..)| member));
     (patience / HEARTBEATS < interval).then(|| {
-        Finding::error("W0725", format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
+        Finding::problem("W0725", format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
             .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and an election starts after {patience} ms"))
             .detail(SOURCES)
             .detail(format!("limit: {HEARTBEATS} heartbeats in an election timeout (etcd's own rule)"))

@@ -81,7 +81,7 @@ fn backlog(seen: &Examination) -> Option<Finding> {
             format!("{member} had at least {pending} pending proposals and {unapplied} unapplied entries")
         })
     })?;
-    let finding = Finding::error("W0713", format!("writes pile up on {names}"))
+    let finding = Finding::problem("W0713", format!("writes pile up on {names}"))
         .details(evidence)
         .detail(format!(
             "limit: {BACKLOG}; with more unapplied entries, etcd answers `too many requests`"
@@ -183,7 +183,7 @@ fn slow_watchers(seen: &Examination) -> Option<Finding> {
         let count = speed.slow_watchers.least();
         (count > 0).then(|| format!("{member}: at least {count} throughout the window"))
     })?;
-    let finding = Finding::error("W0716", format!("watchers fall behind on {names}"))
+    let finding = Finding::problem("W0716", format!("watchers fall behind on {names}"))
         .details(evidence)
         .detail("limit: no watcher may stay behind for the whole window (etcdplan's own); etcd cancels a watch that is behind the compacted revision")
         .help("on that host, find the client with the longest send queue: `ss -tn 'sport = :2379'`");

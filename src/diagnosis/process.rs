@@ -46,7 +46,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
 /// For members or URLs that accept a connection, and answer nothing on it.
 pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
     places.first()?;
-    let finding = Finding::error("W0719", format!("new connections to {} get no answer", listed(places)))
+    let finding = Finding::problem("W0719", format!("new connections to {} get no answer", listed(places)))
         .detail("the port is open: etcd may be at its limit of open files, be paused, or still wait for a quorum after its start")
         .detail("at that limit, peers and connected clients go on working");
     Some(finding.help(CLIENTS_HELP).help(FILES_HELP))
@@ -72,9 +72,10 @@ fn open_files(seen: &Examination) -> Option<Finding> {
             format!("{member} has {open} of {limit} files open, and serves no new client beyond {usable} connections")
         })
     })?;
-    let finding = Finding::error("W0719", format!("etcd is running out of open files on {names}"))
-        .details(evidence)
-        .detail("limit: 80 % of those connections (etcdplan's own)");
+    let finding =
+        Finding::problem("W0719", format!("etcd is running out of open files on {names}"))
+            .details(evidence)
+            .detail("limit: 80 % of those connections (etcdplan's own)");
     Some(finding.help(CLIENTS_HELP).help(FILES_HELP))
 }
 

@@ -193,7 +193,7 @@ fn hanging(seen: &Examination) -> Option<Finding> {
         };
         Some(format!("{member} answers simple requests, but {sign}"))
     })?;
-    let finding = Finding::error("W0710", format!("the disk of {names} probably hangs"));
+    let finding = Finding::problem("W0710", format!("the disk of {names} probably hangs"));
     Some(with_help(finding.details(evidence), members))
 }
 

@@ -135,7 +135,7 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
                 .to_owned(),
         ),
     };
-    let finding = Finding::error("W0720", "nothing compacts the history, so the database grows until it is full")
+    let finding = Finding::problem("W0720", "nothing compacts the history, so the database grows until it is full")
         .details([history.evidence, last])
         .details(unused.or(unseen))
         .details(seen.keyspace.as_ref().and_then(most_history))
@@ -222,7 +222,7 @@ impl QuotaShare {
 fn leases(seen: &Examination) -> Option<Finding> {
     let leases = seen.leases.filter(|leases| leases.count >= MANY_LEASES)?;
     let (count, mut finding) =
-        (leases.count, Finding::error("W0722", format!("there are {leases}")));
+        (leases.count, Finding::problem("W0722", format!("there are {leases}")));
     if let Some(keys) = &seen.keyspace {
         let with_lease = keys.total.keys_with_lease;
         let owner =

@@ -85,10 +85,13 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
         let is_ours = |id: ClusterId| id == live.cluster_id || (is_there && id.known().is_none());
         let is_taken = |url: &&Url| live.strangers.get(url).is_some_and(|id| !is_ours(*id));
         if let Some(url) = client_urls.iter().find(is_taken) {
-            return Err(Finding::refusal("E0403", format!("the address of {name} is taken"))
-                .detail(format!("`{url}` leads to {}", live.stranger(url)))
-                .help(format!("give {name} another address or other ports"))
-                .help("if nobody needs that cluster any more, end its process first"));
+            return Err(Finding::refusal(
+                code::SEVERAL_CLUSTERS,
+                format!("the address of {name} is taken"),
+            )
+            .detail(format!("`{url}` leads to {}", live.stranger(url)))
+            .help(format!("give {name} another address or other ports"))
+            .help("if nobody needs that cluster any more, end its process first"));
         }
     }
     topology.cluster.check_id(live)

@@ -12,7 +12,7 @@ use std::fmt::Display;
 
 use serde::Deserialize;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::evidence::hosts::HostSection;
 use crate::evidence::silence::Silence;
@@ -143,14 +143,14 @@ impl Document {
 }
 
 fn unreadable(reason: impl Display) -> Finding {
-    Finding::error("E0411", "cannot read this as a saved plan")
+    Finding::error(code::NOT_A_PLAN, "cannot read this as a saved plan")
         .detail(reason)
         .help("if it is a topology file: `etcdplan apply -f FILE`")
         .help(HELP)
 }
 
 pub(crate) fn unsupported(reason: impl Display) -> Finding {
-    Finding::error("E0411", "this plan needs a newer etcdplan").detail(reason).help(HELP)
+    Finding::error(code::NOT_A_PLAN, "this plan needs a newer etcdplan").detail(reason).help(HELP)
 }
 
 fn edited() -> Finding {

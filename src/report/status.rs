@@ -100,14 +100,20 @@ impl Status {
     /// Adds what was wrong only before the window of `doctor`: a member that keeps crashing is up at times. The helps
     /// of those findings no longer apply.
     pub(crate) fn add_problems_before_window(&mut self, before: &Observation) {
-        let mut past = problems(before);
-        past.retain(|then| self.findings.iter().all(|now| now.message != then.message));
+        let mut past = troubles(before);
+        past.retain(|then| self.findings.iter().all(|now| now.code != then.code));
+        let is_back =
+            |then: &&LiveMember| is_down(then) && !self.live.member(then.id).is_some_and(is_down);
+        past.extend(before.members.iter().filter(is_back).map(|member| down(before, member)));
         if past.is_empty() {
             return;
         }
-        let finding = Finding::error("W0731", "the cluster's health has changed during the window")
-            .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
-            .help("see in etcd's log whether a member keeps crashing, and run this command again");
+        let finding =
+            Finding::problem("W0731", "the cluster's health has changed during the window")
+                .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
+                .help(
+                    "see in etcd's log whether a member keeps crashing, and run this command again",
+                );
         self.findings.push(finding);
     }
 
@@ -209,8 +215,12 @@ pub(super) fn check_advice(findings: &mut [Finding], advisor: Advisor<'_>, incid
 pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     let troubles = troubles(live).into_iter();
     let troubles = troubles.map(|trouble| Finding { severity: Severity::Error, ..trouble });
-    let is_down = |member: &&LiveMember| !matches!(member.health, Health::Healthy | Health::Behind);
-    troubles.chain(live.members.iter().filter(is_down).map(|member| down(live, member))).collect()
+    let members = live.members.iter().filter(|member| is_down(member));
+    troubles.chain(members.map(|member| down(live, member))).collect()
+}
+
+const fn is_down(member: &LiveMember) -> bool {
+    !matches!(member.health, Health::Healthy | Health::Behind)
 }
 
 /// The first line: the cluster and its most severe problems.

@@ -20,6 +20,23 @@ fn every_code_is_explained() {
     assert!(unexplained.is_empty() && unused.is_empty(), "{unexplained:?} {unused:?}");
 }
 
+/// The place that makes a finding must be found from the place that acts on it.
+#[test]
+fn a_code_with_a_constant_is_a_literal_nowhere_else() {
+    let constants = include_str!("../../src/base/finding/code.rs");
+    for (path, text) in crate::sources(Path::new("src")) {
+        let path = path.to_str().unwrap();
+        if ["tests", "finding/code.rs", "finding_order.rs"].iter().any(|it| path.contains(it)) {
+            continue;
+        }
+        let lines = text.split("#[cfg(test)]\nmod tests {").next().unwrap().lines();
+        let code = lines.filter(|line| !line.trim_start().starts_with("//"));
+        for word in code.flat_map(|line| line.split('"')).filter(|word| is_code(word)) {
+            assert!(!constants.contains(word), "{path}: {word}");
+        }
+    }
+}
+
 /// Whether `word` looks like `E0310`.
 fn is_code(word: &str) -> bool {
     let number = word.strip_prefix(['E', 'W']).unwrap_or_default();

@@ -4,8 +4,11 @@
 pub(crate) const USAGE: &str = "E0001";
 /// A question needs an answer, but there is nobody to ask.
 pub(crate) const CANNOT_ASK: &str = "E0005";
-/// The cluster has no quorum, or none that this machine sees.
-pub(crate) const NO_QUORUM: [&str; 2] = ["E0301", "E0303"];
+/// The cluster has no quorum.
+pub(crate) const QUORUM_LOST: &str = "E0301";
+/// This machine sees no quorum.
+pub(crate) const QUORUM_UNSEEN: &str = "E0303";
+pub(crate) const NO_QUORUM: [&str; 2] = [QUORUM_LOST, QUORUM_UNSEEN];
 /// The NOSPACE alarm is active.
 pub(crate) const NO_SPACE: &str = "E0330";
 /// A member's quota would be below the size of the database.
@@ -58,8 +61,11 @@ pub(crate) const WORK_LEFT: &str = "W0423";
 pub(crate) const OUT_OF_SERVICE: &str = "W0424";
 /// The hook `install` may have left an etcd that has not run yet.
 pub(crate) const UNTRIED_INSTALL: &str = "W0425";
-/// A roll-back or a restore discards the writes after its backup.
-pub(crate) const BACK_TO_BACKUP: [&str; 2] = ["W0480", "W0482"];
+/// A roll-back discards the writes after its backup.
+pub(crate) const ROLLED_BACK: &str = "W0480";
+/// So does a recovery from a backup.
+pub(crate) const RESTORED: &str = "W0482";
+pub(crate) const BACK_TO_BACKUP: [&str; 2] = [ROLLED_BACK, RESTORED];
 /// A member has other settings than the file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// A certificate is not for the client URL.

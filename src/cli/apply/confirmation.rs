@@ -1,6 +1,6 @@
 //! What `apply` asks the operator before it changes anything.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cli::args::{Apply, command_line};
 use crate::cli::console::Console;
 use crate::cluster::action::Origin;
@@ -14,10 +14,10 @@ use crate::plan::purpose::Purpose;
 pub(super) fn check_can_ask(args: &Apply, console: Console) -> Result<(), Finding> {
     if args.pause && !console.can_ask {
         let message = "`--pause` needs a terminal: to stop after a step, pass `--until`";
-        return Err(Finding::error("E0005", message));
+        return Err(Finding::error(code::CANNOT_ASK, message));
     }
     if !args.yes && !console.can_ask {
-        return Err(Finding::error("E0005", "cannot ask for confirmation: pass `--yes`")
+        return Err(Finding::error(code::CANNOT_ASK, "cannot ask for confirmation: pass `--yes`")
             .detail("there is no terminal, or CI or `--no-input` is set"));
     }
     Ok(())
@@ -33,9 +33,12 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
     let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
     if args.yes && unconfirmed().next().is_some() {
         let flags = shell_words::join(unconfirmed().flat_map(|lost| ["--confirm-lost", lost]));
-        return Err(Finding::error("E0005", "`--yes` does not confirm that a member is lost")
-            .details(unconfirmed().map(unseen))
-            .help(format!("if these members are gone for good, pass `{flags}`")));
+        return Err(Finding::error(
+            code::CANNOT_ASK,
+            "`--yes` does not confirm that a member is lost",
+        )
+        .details(unconfirmed().map(unseen))
+        .help(format!("if these members are gone for good, pass `{flags}`")));
     }
     for lost in unconfirmed() {
         ask(&format!("{} If it is gone for good,", unseen(lost)), lost, console)?;
@@ -110,13 +113,14 @@ fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<
             cluster,
             console,
         ),
-        None => {
-            Err(Finding::error("E0005", "`--yes` does not confirm that a cluster is destroyed")
-                .help(format!(
-                    "name the cluster: `{}`",
-                    shell_words::join(["--confirm-destroy", cluster])
-                )))
-        }
+        None => Err(Finding::error(
+            code::CANNOT_ASK,
+            "`--yes` does not confirm that a cluster is destroyed",
+        )
+        .help(format!(
+            "name the cluster: `{}`",
+            shell_words::join(["--confirm-destroy", cluster])
+        ))),
     }
 }
 

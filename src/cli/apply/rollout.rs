@@ -187,7 +187,7 @@ impl Stage<'_> {
     fn learn(&mut self, result: &ApplyResult, exit: Exit) {
         let known = self.plan.iter().flat_map(|plan| &plan.findings);
         let is_news = |finding: &&Finding| {
-            let names_work = [code::WORK_LEFT, "W0515"].contains(&&*finding.code);
+            let names_work = [code::WORK_LEFT, code::OTHER_SETTINGS].contains(&&*finding.code);
             finding.severity == Severity::Warning
                 && (names_work || known.clone().all(|it| it.message != finding.message))
         };

@@ -1,6 +1,6 @@
 //! `apply` for several clusters: shows all plans, asks once, and goes in order.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cli::Exit;
 use crate::cli::apply::ApplyResult;
 use crate::cli::apply::confirmation::{check_can_ask, confirm_all};
@@ -59,7 +59,7 @@ pub(in crate::cli) fn survey<'f>(
     if ids != 0 && ids != files.len() {
         let message =
             format!("`--expect` needs one id for each cluster: {}, not {ids}", files.len());
-        return Err(Finding::error("E0001", message).into());
+        return Err(Finding::error(code::USAGE, message).into());
     }
     let flags = (&args.requests, args.hosts, &args.connection);
     let rollout =

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cli::apply::rollout::Stage;
 use crate::cli::fleet::Fleet;
 use crate::report::rollout::span;
@@ -74,7 +74,7 @@ impl Job {
     pub(super) fn read() -> Result<Self, Finding> {
         serde_json::from_reader(io::stdin().lock()).map_err(|_| {
             Finding::error(
-                "E0001",
+                code::USAGE,
                 "only the action runs this command, and it needs an etcdplan of its own version",
             )
         })

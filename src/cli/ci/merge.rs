@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cli::Exit;
 use crate::cli::apply::recorder::{Form, Recorder};
 use crate::cli::apply::rollout::{Rollout, Sighting};
@@ -38,7 +38,7 @@ struct Run<'a> {
 pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.no_verify {
         let message = "`--no-verify` would delete data that the reviewed plan keeps";
-        return Err(Finding::error("E0001", message).into());
+        return Err(Finding::error(code::USAGE, message).into());
     }
     let recorder = Recorder::start(Form::Text, None, console)?;
     let fleet = &Fleet::in_order(&args.file, args.recursive)?;

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::text::sha256;
 use crate::cli::Exit;
 use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
@@ -35,7 +35,7 @@ struct Planned<'f> {
 
 pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
     let number =
-        job.request.ok_or_else(|| Finding::error("E0001", "the event names no request"))?;
+        job.request.ok_or_else(|| Finding::error(code::USAGE, "the event names no request"))?;
     let fleet = Fleet::in_order(&args.file, args.recursive);
     let planned = fleet
         .as_ref()

@@ -8,7 +8,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Location, Severity};
+use crate::base::finding::{Finding, Location, Severity, code};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::Urls;
@@ -345,5 +345,5 @@ fn digest(plan: &Value) -> String {
 }
 
 fn unreadable(reason: impl Display) -> Finding {
-    Finding::error("E0411", "cannot read this as a saved plan").detail(reason).help(HELP)
+    Finding::error(code::NOT_A_PLAN, "cannot read this as a saved plan").detail(reason).help(HELP)
 }

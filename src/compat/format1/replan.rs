@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
@@ -170,7 +170,7 @@ fn refused(findings: &[Finding]) -> Finding {
 
 fn stale() -> Finding {
     Finding::refusal(
-        "E0422",
+        code::STALE_PLAN,
         "this plan has format 1, and this etcdplan does not find the same steps",
     )
 }

@@ -46,7 +46,7 @@ impl Outage<'_> {
             format!("by the connections to the peer port, that cluster probably runs on {hosts}")
         };
         let names = listed(called.iter().map(|place| &place.name));
-        Finding::error("W0790", format!("members of another cluster are calling {names}"))
+        Finding::problem("W0790", format!("members of another cluster are calling {names}"))
             .details(lines)
             .detail(whereabouts)
             .detail("with a quorum of its own, that cluster takes writes that this one never gets")

@@ -45,12 +45,12 @@ impl Outage<'_> {
             let message =
                 format!("{names} would not survive a restart or a reboot, {}", because(cause));
             let causes = alike.into_iter().map(|(_, obstacle)| obstacle.finding);
-            findings.push(Finding::error("W0520", message).with_causes(causes));
+            findings.push(Finding::problem("W0520", message).with_causes(causes));
         }
         if !full.is_empty() {
             let (names, lines): (Vec<_>, Vec<_>) = full.into_iter().unzip();
             let finding =
-                Finding::error("W0732", format!("the disk of {} is nearly full", listed(names)))
+                Finding::problem("W0732", format!("the disk of {} is nearly full", listed(names)))
                     .details(lines.iter().map(Text::as_str))
                     .detail("etcd exits when it cannot write")
                     .help("make room for etcd's data, or mount a larger disk");
@@ -73,7 +73,7 @@ impl Outage<'_> {
         let to = place.member.as_ref()?.client_urls.first()?.authority();
         let message =
             format!("{} runs, but a firewall or the network may keep its clients out", place.name);
-        Finding::error("W0733", message)
+        Finding::problem("W0733", message)
             .detail(format!(
                 "its peers cannot connect to `{to}` ({how}), although they reach other client ports"
             ))

@@ -147,7 +147,7 @@ impl<'a> Remedies<'a> {
     fn described(&self, group: &Faults<'_>) -> Option<Incident> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
-        let mut finding = Finding::error("W0305", first.headline(&members));
+        let mut finding = Finding::problem("W0305", first.headline(&members));
         let beyond_host =
             |line: Option<&Text>| Some(line?.as_str().split_once("`: ")?.1.to_owned());
         let same = beyond_host(first.evidence.first());

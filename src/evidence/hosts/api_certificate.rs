@@ -10,9 +10,9 @@ impl Hosts {
     /// One finding for the certificates that do not work, and one for those that expire soon.
     pub(crate) fn api_certificates(&self) -> impl Iterator<Item = Finding> + use<> {
         let mut broken =
-            Finding::error("W0792", "the API server has no client certificate that etcd accepts");
+            Finding::problem("W0792", "the API server has no client certificate that etcd accepts");
         let mut ending =
-            Finding::error("W0360", "the API server's client certificate for etcd expires soon");
+            Finding::problem("W0360", "the API server's client certificate for etcd expires soon");
         for site in &self.0 {
             let (Ok(facts), host) = (site.facts(), &site.host) else { continue };
             let Some(path) = facts.api_certificate() else { continue };

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::base::amount::{now, seconds};
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::url::{Scheme, Url, Urls};
 use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
@@ -115,7 +115,8 @@ impl Gateway {
             return Err(Finding { severity: Severity::Error, ..no_tunnel(failures) });
         }
         Err(with_way_out(
-            Finding::error("E0571", "no host gives a client certificate").with_causes(failures),
+            Finding::error(code::NO_CERTIFICATE, "no host gives a client certificate")
+                .with_causes(failures),
         ))
     }
 
@@ -158,7 +159,7 @@ impl Gateway {
             }
         }
         Err(Finding::error(
-            "E0571",
+            code::NO_CERTIFICATE,
             format!("`{host}` has no client certificate that etcd accepts"),
         )
         .with_causes(rejections))

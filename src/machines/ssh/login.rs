@@ -17,7 +17,7 @@ use std::{env, io, mem};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::machines::Terminal;
 use crate::machines::ssh::shell::{Broken, FIRST_COMMAND, Greeting, PROMPT, SSH_FAILED, Shell};
 use crate::machines::subprocess::without_password;
@@ -148,7 +148,7 @@ impl Login {
         let message = format!(
             "no certificate is read from `{host}`, because {setting} lets any machine pose as it"
         );
-        Err(Finding::error("E0571", message).help(CHECK_THE_KEY))
+        Err(Finding::error(code::NO_CERTIFICATE, message).help(CHECK_THE_KEY))
     }
 
     pub(super) fn warn(&self, warning: Finding) {

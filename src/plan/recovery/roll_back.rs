@@ -63,7 +63,7 @@ pub(super) fn warning(remains: &Remains) -> Finding {
         };
         format!("the cluster is at revision {live}, and the backup at {backup}{doubt}")
     });
-    Finding::warning("W0480", message)
+    Finding::warning(code::ROLLED_BACK, message)
         .details(numbers)
         .detail("you also lose everything written from now until the members stop; their old data is renamed and kept")
         .detail("the cluster is unavailable from the first stop until the restored member starts")

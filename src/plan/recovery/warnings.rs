@@ -61,7 +61,7 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
         (more > 0).then(|| format!("`{}` has {more} later entries", entry.name))
     });
     let message = "whatever was written after the backup will be lost";
-    let lacks = Finding::warning("W0482", message).details(newer);
+    let lacks = Finding::warning(code::RESTORED, message).details(newer);
     let mut listed = roster.members.iter().filter_map(|entry| Some(entry.listed.as_ref()?.id));
     let is_foreign = !roster.accepts_foreign_backup
         && !listed.any(|id| backup.members.iter().any(|member| member.id == id));

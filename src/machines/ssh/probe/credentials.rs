@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::url::Urls;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::{
@@ -109,7 +109,7 @@ impl<'a> CredentialProbe<'a> {
                 "no key is read from `{}`, because sudo would write it to its I/O log",
                 self.0.host
             );
-            return Err(Finding::error("E0571", message));
+            return Err(Finding::error(code::NO_CERTIFICATE, message));
         }
         Ok(answer.bytes("text").unwrap_or_default())
     }
