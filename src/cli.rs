@@ -16,6 +16,7 @@ mod explain;
 mod file;
 mod fleet;
 mod hosts;
+mod invocation;
 mod journals;
 mod local_help;
 mod observe_and_adopt;
@@ -32,7 +33,7 @@ mod validate;
 use std::fs;
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, Parser as _};
+use clap::{CommandFactory as _, FromArgMatches as _};
 use schemars::schema_for;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
@@ -47,14 +48,17 @@ use crate::topology::schema::file_schema;
 use crate::base::exit_code::Exit;
 use args::{Cli, Command, Schema};
 use console::Console;
+use invocation::Invocation;
 
 /// Runs the program.
 pub fn main() -> ExitCode {
     bug_report::explain_panics();
     // Installed completion scripts of the first release ask the program on every TAB.
     clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
-    let mut console = Console::new(local_help::complete);
-    let ended = match Cli::try_parse() {
+    let matches = Cli::command().try_get_matches();
+    let invocation = Invocation::new(Cli::command(), matches.as_ref().cloned().unwrap_or_default());
+    let mut console = Console::new(Box::leak(Box::new(invocation)));
+    let ended = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => {
             console::use_colour(cli.color);
             console.is_quiet = cli.quiet;

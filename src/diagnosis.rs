@@ -62,7 +62,9 @@ fn missing_metrics(seen: &Examination) -> Option<Finding> {
     let lacks_them =
         |member: &&ExaminedMember| member.contact == Contact::Answers && member.speed.is_none();
     let members: Vec<_> = seen.members.iter().filter(lacks_them).collect();
-    members.first()?;
+    if members.is_empty() {
+        return None;
+    }
     let message =
         format!("the disk, links and process of {} could not be checked", listed(members));
     let finding = Finding::problem("W0730", message)

@@ -39,8 +39,8 @@
 //! each action. None of the five does I/O, so the model check drives the real ones. Every error, refusal and warning
 //! is a [`finding::Finding`].
 //!
-//! A command reaches the world only through the traits in `backend.rs`. All that it decides is above that boundary, so
-//! the simulation in `tests/simulation` runs the same code as a real cluster does.
+//! A plan and its run reach the world only through the traits in `backend.rs`. All that they decide is above that
+//! boundary, so the simulation in `tests/simulation` runs the same code as a real cluster does.
 //!
 //! The public items are those of earlier releases, and no new one is added. Where the engine knows more than a
 //! released type can hold, the released function is a thin front in `compat/`.
@@ -68,7 +68,7 @@
 //!
 //! | folder | holds |
 //! |---|---|
-//! | `cli/` | arguments, files, prompts and printing; it calls the phases of a command, and decides nothing |
+//! | `cli/` | arguments, files, prompts and printing; it calls the phases of a command, and decides no step |
 //! | `compat/` | only what earlier releases need: format 1, and the released functions and paths |
 //! | `apply/` | the phases of an apply: the checks, the run with all around its actions, and the ending |
 //! | `gather/` | which evidence a plan, a recovery or a status needs |

@@ -160,7 +160,9 @@ async fn check_hosts(
     // If the cluster does not answer, the run reports that.
     let now = if may_be_begun { look_past_silence(cluster).await.ok() } else { None };
     let mut left = now.as_ref().map_or_else(|| plan.clone(), |now| plan.rest(now));
-    if let Some(now) = now.filter(|_| plan.reboots_hosts()) {
+    if plan.reboots_hosts()
+        && let Some(now) = now
+    {
         let earlier = last_apply::reboots(cluster, &now).await.unwrap_or_default();
         left = left.without_begun_reboots(&earlier);
     }

@@ -261,11 +261,13 @@ impl<'p> Run<'p> {
     ) -> Result<(), Finding> {
         let no_effect =
             Finding::not_yet(code::NO_EFFECT_YET, format!("{} has no effect yet", action.doing()));
-        let answer = self.turn.answer.take().filter(|_| self.turn.sent.as_ref() == Some(action));
+        if self.turn.sent.as_ref() != Some(action) {
+            self.turn.answer = None;
+        }
         let is_overdue =
             self.turn.condition == Some(Condition::AwaitsEffect) && self.turn.lasted >= ELECTION;
         let disarms_no_space = action.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
-        match answer {
+        match self.turn.answer.take() {
             None if is_under_way(action, cluster) => Err(no_effect),
             None => Ok(()),
             Some(Ok(())) if is_overdue && is_resent(action.op()) => Ok(()),

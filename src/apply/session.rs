@@ -165,7 +165,8 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             self.refresh_evidence().await;
         }
         self.note_state_of_start(cluster.is_ok());
-        let (seen, failed_start) = (self.recording(), self.detect_foreign_cluster().await.or(exit));
+        let seen = self.recording();
+        let failed_start = self.detect_foreign_cluster().await.or(exit);
         let is_continued = self.record.status == Record::Inherited;
         let unfinished_upkeep =
             self.progress.unfinished_upkeep(&seen.evidence.databases, is_continued);
@@ -209,8 +210,8 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         if let Op::Reboot { .. } = action.op() {
             return Ok(());
         }
-        if let Some(entry) =
-            self.plan.topology.member(&action.member).filter(|_| action.op().starts())
+        if action.op().starts()
+            && let Some(entry) = self.plan.topology.member(&action.member)
         {
             self.etcd.wait_for_start(&entry.client_urls).await;
         }
@@ -270,7 +271,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             end = Err(end.err().into_iter().flatten().chain([failed]).collect());
         }
         // An upgrade that began before the leader has ended the downgrade would leave it enabled.
-        if let Some(to) = self.plan.downgrade().filter(|_| end.is_ok()) {
+        if end.is_ok()
+            && let Some(to) = self.plan.downgrade()
+        {
             self.wait_for_end_of_downgrade(to).await;
         }
         let recorded = Box::pin(self.record_end(end.is_ok())).await;
@@ -358,12 +361,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let call = action.membership_call().ok_or_else(|| {
             Finding::error("E0426", format!("{} is not a membership call", action.doing()))
         })?;
-        let (plan, mut seen) = (self.plan, self.progress.seen.clone());
+        let mut seen = self.progress.seen.clone();
         // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
-        if plan.disarms_corruption() {
+        if self.plan.disarms_corruption() {
             seen.disturbances.remove(&Disturbance::Corrupt);
         }
-        self.etcd.call(action, Call::Members(call, plan), &seen).await
+        self.etcd.call(action, Call::Members(call, self.plan), &seen).await
     }
 
     /// Observes the cluster while this run holds the lock.

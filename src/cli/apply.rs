@@ -29,7 +29,7 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
-use crate::cli::{Exit, block_on, fleet, local_help};
+use crate::cli::{Exit, block_on, fleet};
 use crate::etcd::Cluster;
 use crate::gather::look::look;
 use crate::gather::planning::EvidenceFlags;
@@ -55,77 +55,31 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         return several::run(args, console);
     }
     if args.format == TextOrJson::Text {
-        return apply_one(args, None, console);
+        return apply_one(args, &Recorder::unused(), console);
     }
     let recorder = Recorder::start(Form::Document, args.expected_ids().next().cloned(), console)?;
     let recording = Console { final_result: Some(recorder), ..console };
-    let exit = apply_one(args, Some(recorder), recording)
-        .unwrap_or_else(|findings| recording.fail(&findings));
+    let exit =
+        apply_one(args, recorder, recording).unwrap_or_else(|findings| recording.fail(&findings));
     recorder.print(exit, console);
     Ok(exit)
 }
 
-fn apply_one(
-    args: &Apply,
-    recorder: Option<&Recorder>,
-    mut console: Console,
-) -> Result<Exit, Vec<Finding>> {
+fn apply_one(args: &Apply, recorder: &Recorder, console: Console) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
     if args.expected_ids().count() > 1 {
         return Err(
             Finding::error(code::USAGE, "`--expect` has several ids for one cluster").into()
         );
     }
-    let (wanted, input) = read_input(args)?;
-    let expected = args.expected_ids().next().map(String::as_str);
-    let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
-    block_on(async {
-        let cluster = args.connection.cluster(Some(&wanted), console).await?;
-        let (plan, age) =
-            show_plan(&input, &wanted, (&cluster, &mut machines), args, console).await?;
-        recorder.inspect(|it| it.record(|result| result.set_plan(&plan)));
-        let cluster = Arc::new(client_for(&plan, cluster)?);
-        let ended = async {
-            if let Some(id) = expected {
-                check_is_expected(&plan, id, &*cluster).await?;
-            }
-            let say = &mut |line| console.note(line);
-            if let Some(exit) = end_without_run(&plan, input.task(), expected, &cluster, say).await
-            {
-                if plan.applyable {
-                    recorder.inspect(|it| it.record(|result| result.set_unchanged(&plan, exit)));
-                    name_new_cluster(&plan, args, console);
-                }
-                return Ok(exit);
-            }
-            let options = options(args, &plan)?;
-            check_before_first_step(&plan, age, &*cluster, &mut machines, &mut console).await?;
-            confirm(&plan, args, console)?;
-            Box::pin(perform(
-                &plan,
-                options,
-                Arc::clone(&cluster),
-                machines,
-                recorder,
-                args,
-                console,
-            ))
-            .await
-        };
-        let ended = Box::pin(ended).await;
-        if recorder.is_some_and(Recorder::needs_health)
-            && let Ok(live) = look(&*cluster).await
-        {
-            recorder.inspect(|it| it.record(|result| result.set_cluster(&live)));
-        }
-        ended
-    })
+    let (wanted, input) = &read_input(args, console)?;
+    block_on(Box::pin(OneApply { args, wanted, input, recorder, console }.run()))
 }
 
-fn read_input(args: &Apply) -> Result<(Wanted, Input), Vec<Finding>> {
+fn read_input(args: &Apply, console: Console) -> Result<(Wanted, Input), Vec<Finding>> {
     if let Some(path) = &args.plan {
         let plan = file::plan(path)?;
-        local_help::set_file_of_plan(&plan.source.file);
+        console.invocation.set_file_of_plan(&plan.source.file);
         return Ok((Wanted::of_plan(&plan)?, Input::SavedPlan(plan.into())));
     }
     let wanted = file::topology(args.file.first().map_or("-".as_ref(), PathBuf::as_path))?;
@@ -133,67 +87,122 @@ fn read_input(args: &Apply) -> Result<(Wanted, Input), Vec<Finding>> {
     Ok((wanted, Input::File(request.into())))
 }
 
-/// Prints the saved plan, or makes one and prints that.
-async fn show_plan(
-    input: &Input,
-    wanted: &Wanted,
-    world: (&Cluster, &mut Machines),
-    args: &Apply,
+/// What all phases of an apply to one cluster need.
+#[derive(Clone, Copy)]
+struct OneApply<'a> {
+    args: &'a Apply,
+    wanted: &'a Wanted,
+    input: &'a Input,
+    recorder: &'a Recorder,
     console: Console,
-) -> Result<(Document, PlanAge), Vec<Finding>> {
-    let request = match input {
-        Input::SavedPlan(plan) => {
-            print(&**plan, Format::Text, args.verbose, console)?;
-            // A fresh plan has these warnings among its findings.
-            console.report(&wanted.warnings);
-            return Ok(((**plan).clone(), PlanAge::Saved));
-        }
-        Input::File(request) => request,
-    };
-    let patience = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout).0;
-    let patience = args.timeout.map_or(patience, |timeout| patience.min(timeout.0));
-    let flags =
-        EvidenceFlags { checks_hosts: args.hosts.check_hosts, skips_hashes: args.no_verify };
-    let plan = plan_file(wanted, request, flags, patience, world, console).await?;
-    print(&plan, Format::Text, args.verbose, console)?;
-    Ok((plan, PlanAge::Fresh))
 }
 
-/// Runs a plan that is confirmed, and says how it has ended.
-async fn perform(
-    plan: &Document,
-    mut options: RunOptions,
-    cluster: Arc<Cluster>,
-    machines: Machines,
-    recorder: Option<&Recorder>,
-    args: &Apply,
-    mut console: Console,
-) -> Result<Exit, Vec<Finding>> {
-    let disks = prepare_recovery(plan, &mut options, &*cluster, &machines, &mut console).await?;
-    let lock = (args.lock == Lock::Etcd).then_some(args.lock_timeout.0);
-    let replace = args.requests.replace.iter().map(|name| name.as_str().into()).collect();
-    let flags = SessionFlags { lock_timeout: lock, disks, skips_hashes: args.no_verify, replace };
-    // Until now, Ctrl-C ended the program at once.
-    let interrupts = count_interrupts(console)?;
-    let mut progress = ProgressView::new(plan, interrupts.clone(), console);
-    progress.pauses = args.pause;
-    let mut journal = Journal::open(&journal::folder()?, plan)?;
-    journal.invocation = local_help::invocation(args.plan.clone());
-    let mut access = Access { cluster, machines, lock, journal, interrupts };
-
-    recorder.inspect(|recorder| recorder.begin_run());
-    let end = run_session(plan, options, &flags, &mut access, &mut progress).await;
-    let say = &mut |line| console.note(line);
-    let ending = Ending::after(plan, end, !args.no_verify, &access, say).await;
-    if ending.has_acted
-        && let Some(why) = ending.result.as_ref().ok().and_then(reservation)
-    {
-        console.report(access.journal.shortfall(&format!("But {why}.")).err().as_slice());
+impl OneApply<'_> {
+    async fn run(self) -> Result<Exit, Vec<Finding>> {
+        let Self { args, wanted, recorder, console, .. } = self;
+        let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
+        let cluster = args.connection.cluster(Some(wanted), console).await?;
+        let (plan, age) = self.show_plan(&cluster, &mut machines).await?;
+        recorder.record(|result| result.set_plan(&plan));
+        let cluster = Arc::new(client_for(&plan, cluster)?);
+        let ended = Box::pin(self.check_and_perform(&plan, age, &cluster, machines)).await;
+        if recorder.needs_health()
+            && let Ok(live) = look(&*cluster).await
+        {
+            recorder.record(|result| result.set_cluster(&live));
+        }
+        ended
     }
-    conclude(plan, &ending, (&progress, &access.machines), args, console)?;
-    recorder.inspect(|it| it.record(|result| result.set_ending(plan, &ending, progress.done)));
-    recorder.inspect(|recorder| recorder.end_run(*access.interrupts.borrow() > 1));
-    Ok(ending.exit())
+
+    /// Prints the saved plan, or makes one and prints that.
+    async fn show_plan(
+        self,
+        cluster: &Cluster,
+        machines: &mut Machines,
+    ) -> Result<(Document, PlanAge), Vec<Finding>> {
+        let Self { args, wanted, input, console, .. } = self;
+        let request = match input {
+            Input::SavedPlan(plan) => {
+                print(&**plan, Format::Text, args.verbose, console)?;
+                // A fresh plan has these warnings among its findings.
+                console.report(&wanted.warnings);
+                return Ok(((**plan).clone(), PlanAge::Saved));
+            }
+            Input::File(request) => request,
+        };
+        let patience = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout).0;
+        let patience = args.timeout.map_or(patience, |timeout| patience.min(timeout.0));
+        let flags =
+            EvidenceFlags { checks_hosts: args.hosts.check_hosts, skips_hashes: args.no_verify };
+        let plan =
+            plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
+        print(&plan, Format::Text, args.verbose, console)?;
+        Ok((plan, PlanAge::Fresh))
+    }
+
+    async fn check_and_perform(
+        self,
+        plan: &Document,
+        age: PlanAge,
+        cluster: &Arc<Cluster>,
+        mut machines: Machines,
+    ) -> Result<Exit, Vec<Finding>> {
+        let Self { args, input, recorder, mut console, .. } = self;
+        let expected = args.expected_ids().next().map(String::as_str);
+        if let Some(id) = expected {
+            check_is_expected(plan, id, &**cluster).await?;
+        }
+        let say = &mut |line| console.note(line);
+        if let Some(exit) = end_without_run(plan, input.task(), expected, cluster, say).await {
+            if plan.applyable {
+                recorder.record(|result| result.set_unchanged(plan, exit));
+                name_new_cluster(plan, args, console);
+            }
+            return Ok(exit);
+        }
+        let options = options(args, plan)?;
+        check_before_first_step(plan, age, &**cluster, &mut machines, &mut console).await?;
+        confirm(plan, args, console)?;
+        Box::pin(self.perform(plan, options, Arc::clone(cluster), machines)).await
+    }
+
+    /// Runs a plan that is confirmed, and says how it has ended.
+    async fn perform(
+        self,
+        plan: &Document,
+        mut options: RunOptions,
+        cluster: Arc<Cluster>,
+        machines: Machines,
+    ) -> Result<Exit, Vec<Finding>> {
+        let Self { args, recorder, mut console, .. } = self;
+        let disks =
+            prepare_recovery(plan, &mut options, &*cluster, &machines, &mut console).await?;
+        let lock = (args.lock == Lock::Etcd).then_some(args.lock_timeout.0);
+        let replace = args.requests.replace.iter().map(|name| name.as_str().into()).collect();
+        let flags =
+            SessionFlags { lock_timeout: lock, disks, skips_hashes: args.no_verify, replace };
+        // Until now, Ctrl-C ended the program at once.
+        let interrupts = count_interrupts(console)?;
+        let mut progress = ProgressView::new(plan, interrupts.clone(), console);
+        progress.pauses = args.pause;
+        let mut journal = Journal::open(&journal::folder()?, plan)?;
+        journal.invocation = console.invocation.for_journal(args.plan.clone());
+        let mut access = Access { cluster, machines, lock, journal, interrupts };
+
+        recorder.begin_run();
+        let end = run_session(plan, options, &flags, &mut access, &mut progress).await;
+        let say = &mut |line| console.note(line);
+        let ending = Ending::after(plan, end, !args.no_verify, &access, say).await;
+        if ending.has_acted
+            && let Some(why) = ending.result.as_ref().ok().and_then(reservation)
+        {
+            console.report(access.journal.shortfall(&format!("But {why}.")).err().as_slice());
+        }
+        conclude(plan, &ending, &progress, &access.machines, args, console)?;
+        recorder.record(|result| result.set_ending(plan, &ending, progress.done));
+        recorder.end_run(*access.interrupts.borrow() > 1);
+        Ok(ending.exit())
+    }
 }
 
 impl Input {

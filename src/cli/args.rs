@@ -3,7 +3,6 @@
 mod apply;
 mod backup;
 mod doctor;
-mod follow_up;
 mod hosts;
 mod observe_and_adopt;
 mod output;
@@ -24,9 +23,6 @@ use color_print::cstr;
 pub(super) use apply::{Apply, ChangeIds, Lock};
 pub(super) use backup::{Backup, BackupCommand, Verify};
 pub(super) use doctor::{Doctor, DoctorFormat};
-pub(super) use follow_up::{
-    command_line, connection_flags, endpoint_flags, from_host_flags, only_file, set_turn,
-};
 pub(super) use hosts::{HostFlags, Login};
 pub(super) use observe_and_adopt::{Adopt, Cluster, Observe};
 pub(super) use output::{Format, Output, OutputFile};

@@ -18,6 +18,7 @@ use textwrap::{Options, WordSeparator, WordSplitter};
 
 use crate::base::finding::Finding;
 use crate::base::text::{Style, Text, acts, escaped};
+use crate::cli::invocation::Invocation;
 use crate::cli::{Exit, diagnostic};
 use crate::machines::Terminal;
 use crate::report::{diagnostics, without_repeats};
@@ -41,7 +42,7 @@ pub(super) struct Console {
     /// If there is one, it gets all findings too, and standard output is left to it if it is printed.
     pub(super) final_result: Option<&'static dyn FinalResult>,
     /// Makes the commands in a help ready to be pasted.
-    pub(super) complete_help: fn(&mut [Finding]),
+    pub(super) invocation: &'static Invocation,
 }
 
 /// A document that a command prints at its end.
@@ -52,7 +53,7 @@ pub(super) trait FinalResult: Debug + Sync {
 }
 
 impl Console {
-    pub(super) fn new(complete_help: fn(&mut [Finding])) -> Self {
+    pub(super) fn new(invocation: &'static Invocation) -> Self {
         let is_ci = env::var("CI").is_ok_and(|ci| !matches!(&*ci, "" | "0" | "false"));
         let is_dumb = env::var("TERM").is_ok_and(|terminal| terminal == "dumb");
         let is_watched = io::stderr().is_terminal() && !is_ci;
@@ -62,7 +63,7 @@ impl Console {
             is_quiet: false,
             reports_json: false,
             final_result: None,
-            complete_help,
+            invocation,
         }
     }
 
@@ -155,7 +156,7 @@ impl Console {
     /// Findings as text, for the width of the terminal.
     pub(super) fn drawn(self, findings: &[Finding]) -> String {
         let mut findings = without_repeats(findings);
-        (self.complete_help)(&mut findings);
+        self.invocation.complete(&mut findings);
         findings.iter().map(|finding| diagnostic::draw(finding, columns().min(WIDTH))).collect()
     }
 

@@ -38,8 +38,8 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
         None => block_on(Box::pin(of_cluster(args, console)))?,
     };
     if args.format != DoctorFormat::Json {
-        local_help::complete(&mut checkup.findings);
-        local_help::complete(&mut checkup.warnings);
+        console.invocation.complete(&mut checkup.findings);
+        console.invocation.complete(&mut checkup.warnings);
         local_help::name_unfinished_command(&mut checkup.warnings, checkup.last_apply.as_ref());
     }
     let depth = if args.verbose { Depth::Verbose } else { Depth::Normal };

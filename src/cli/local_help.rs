@@ -1,51 +1,14 @@
-//! What this invocation and this machine add to a help: the real file, and the command of an unfinished apply.
+//! What the journals of this machine add to a help: the command of an unfinished apply.
 
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::{env, iter};
+use std::env;
+use std::path::Path;
 
 use crate::backend::journal::{Invocation, LineKind};
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{
-    command_line, connection_flags, endpoint_flags, from_host_flags, only_file,
-};
 use crate::cli::{file, journals};
 use crate::cluster::observation::LastApply;
 use crate::plan::document::Document;
-use crate::report::pasteable_commands::{self, is_shown_as_it_is};
-
-/// The topology file of the saved plan that this process applies.
-static FILE_OF_PLAN: OnceLock<String> = OnceLock::new();
-
-pub(super) fn set_file_of_plan(file: &str) {
-    FILE_OF_PLAN.get_or_init(|| file.to_owned());
-}
-
-/// Makes the commands in these findings ready to be pasted.
-pub(super) fn complete(findings: &mut [Finding]) {
-    if findings.is_empty() {
-        return;
-    }
-    if let Some(file) = FILE_OF_PLAN.get().cloned().or_else(only_file)
-        && Path::new(&file).is_file()
-    {
-        pasteable_commands::complete(findings, &file, &connection_flags());
-    } else if let Some(flags) = from_host_flags().filter(|flags| is_shown_as_it_is(flags)) {
-        // `adopt` overwrites no file.
-        let names = (1..1000).map(|number| format!("cluster-{number}.yaml"));
-        pasteable_commands::complete_without_file(
-            findings,
-            names.filter(|name| !Path::new(name).exists()),
-            &flags,
-        );
-    } else if let Some(flags) = endpoint_flags().filter(|flags| is_shown_as_it_is(flags)) {
-        pasteable_commands::complete_without_file(
-            findings,
-            iter::empty(),
-            &format!("{flags} --hosts"),
-        );
-    }
-}
+use crate::report::pasteable_commands::is_shown_as_it_is;
 
 /// Adds the command that continues an unfinished apply to the first warning about that apply.
 pub(super) fn name_unfinished_command(findings: &mut [Finding], last: Option<&LastApply>) {
@@ -59,13 +22,6 @@ pub(super) fn name_unfinished_command(findings: &mut [Finding], last: Option<&La
     if let Some(help) = about_it.find_map(|finding| finding.help.first_mut()) {
         *help = format!("{}: `{command}`", help.as_str()).into();
     }
-}
-
-/// This `apply`, as it is repeated later. Whoever does that has confirmed nothing yet.
-pub(super) fn invocation(plan: Option<PathBuf>) -> Option<Invocation> {
-    let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until", "format"];
-    let directory = env::current_dir().ok()?.to_str()?.to_owned();
-    Some(Invocation { command: command_line(&["apply"], &left_out), directory, plan })
 }
 
 /// The command that continues a plan. It comes from the user's own journal, and never from the cluster, to which others

@@ -3,7 +3,8 @@
 use anstream::adapter::strip_str;
 
 use crate::base::finding::Finding;
-use crate::cli::args::{Format, Output, OutputFile, connection_flags};
+use crate::cli::args::{Format, Output, OutputFile};
+use crate::cli::console::Console;
 use crate::cli::{file, local_help};
 use crate::report::{self, Depth, PlanView, Planned, Reader, Report};
 
@@ -41,11 +42,11 @@ impl Results {
     }
 
     /// All of them as one document.
-    pub(super) fn render(&self, format: Format, is_verbose: bool) -> String {
+    pub(super) fn render(&self, format: Format, is_verbose: bool, console: Console) -> String {
         let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
         let files = self.files.as_slice();
         let plans = files.iter().flatten();
-        let reports = files.iter().map(|file| report_for(file, format, depth));
+        let reports = files.iter().map(|file| report_for(file, format, depth, console));
         let is_many = self.is_for_many || files.len() > 1;
         match format {
             Format::Json if files.len() == 1 => plans.map(PlanView::json).collect(),
@@ -67,9 +68,9 @@ impl Results {
     }
 
     /// Writes the files of `--write`.
-    pub(super) fn write(&self, output: &Output) -> Result<(), Finding> {
+    pub(super) fn write(&self, output: &Output, console: Console) -> Result<(), Finding> {
         for OutputFile { format, path } in &output.write {
-            let text = self.render(*format, output.verbose);
+            let text = self.render(*format, output.verbose, console);
             match format {
                 // The JSON contains the hosts' settings, so it is as private as any saved plan.
                 Format::Json => file::replace(path, &text, 0o600)?,
@@ -80,12 +81,12 @@ impl Results {
     }
 }
 
-fn report_for(file: &Planned, format: Format, depth: Depth) -> Report {
+fn report_for(file: &Planned, format: Format, depth: Depth, console: Console) -> Report {
     let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
     let mut report = report::of_file(file, reader, depth);
     if format == Format::Text {
-        report.complete_commands(&connection_flags());
-        local_help::complete(&mut report.findings);
+        report.complete_commands(&console.invocation.connection_flags());
+        console.invocation.complete(&mut report.findings);
         if let Ok(PlanView::Current(plan)) = file {
             local_help::name_unfinished_command(
                 &mut report.findings,

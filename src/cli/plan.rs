@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{self, Format, HostFlags, Requests, command_line};
+use crate::cli::args::{self, Format, HostFlags, Requests};
 use crate::cli::connection::Connection;
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
@@ -48,7 +48,7 @@ pub(super) fn report(
     if files.is_empty() {
         console.note("The changed files touch no cluster.");
         // The files of an earlier run must not pass for the result of this one.
-        Results::default().write(&args.output)?;
+        Results::default().write(&args.output, console)?;
         return Ok((Results::default(), Exit::Done));
     }
     let is_one = !fleet::is_many(&args.file, args.recursive);
@@ -72,9 +72,9 @@ pub(super) fn report(
         });
     }
     if is_joined(args.output.format, is_one) {
-        console.print(&results.render(args.output.format, args.output.verbose))?;
+        console.print(&results.render(args.output.format, args.output.verbose, console))?;
     }
-    results.write(&args.output)?;
+    results.write(&args.output, console)?;
     Ok((results, Exit::worst(&exits)))
 }
 
@@ -88,7 +88,7 @@ fn fail_as_a_whole(
     let exit = fail(&file, &findings, args.output.format, console)?;
     let mut results = Results::default();
     results.add_failure(&file.to_string_lossy(), &findings);
-    results.write(&args.output)?;
+    results.write(&args.output, console)?;
     Ok(exit)
 }
 
@@ -235,9 +235,9 @@ impl<'a> OneFile<'a> {
                         "check_hosts",
                         "sync_settings",
                     ];
-                    command_line(&["apply", &path.to_string_lossy()], &of_plan)
+                    console.invocation.command_line(&["apply", &path.to_string_lossy()], &of_plan)
                 }
-                None => command_line(
+                None => console.invocation.command_line(
                     &["apply", "-f", &self.file.path.to_string_lossy()],
                     &["file", "recursive", "format"],
                 ),
@@ -328,7 +328,7 @@ pub(super) fn print(
     is_verbose: bool,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let text = Results::from(plan).render(format, is_verbose);
+    let text = Results::from(plan).render(format, is_verbose, console);
     if format == Format::Json { console.print_json(&text) } else { console.print(&text) }
 }
 

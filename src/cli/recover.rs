@@ -5,7 +5,7 @@ use std::path::absolute;
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
-use crate::cli::args::{DataDir, Format, Recover, Salvage, command_line};
+use crate::cli::args::{DataDir, Format, Recover, Salvage};
 use crate::cli::backup::verify::read_back;
 use crate::cli::console::Console;
 use crate::cli::file::Wanted;
@@ -38,7 +38,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     if args.output.has_json() {
         file::read_back(&plan)?;
     }
-    Results::from(&plan).write(&args.output)?;
+    Results::from(&plan).write(&args.output, console)?;
     print(&plan, args.output.format, args.output.verbose, console)?;
     // Other formats go to a program or a file, so repeat the reasons on standard error.
     if !plan.applyable && args.output.format != Format::Text {
@@ -47,9 +47,12 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     let next = if let Some(out) = &args.out {
         file::save(&plan, out)?;
         let left_out = ["file", "allow_outage", "format"];
-        format!("To perform it: `{}`", command_line(&["apply", &out.to_string_lossy()], &left_out))
+        format!(
+            "To perform it: `{}`",
+            console.invocation.command_line(&["apply", &out.to_string_lossy()], &left_out)
+        )
     } else {
-        let again = command_line(&["recover"], &[]);
+        let again = console.invocation.command_line(&["recover"], &[]);
         let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
         let id = if restores { ", and the next one has another cluster id" } else { "" };
         format!("This plan is not saved{id}. To save one for `apply`: `{again} -o recovery.json`")

@@ -69,7 +69,7 @@ fn plan(
 ) -> Result<Exit, Vec<Finding>> {
     match saved {
         Ok(saved) => {
-            Results::from(saved.clone()).write(&args.output)?;
+            Results::from(saved.clone()).write(&args.output, console)?;
             print(saved, args.output.format, args.output.verbose, console)
         }
         Err(findings) => fail(path, &findings, args.output.format, console),

@@ -34,7 +34,8 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
     }
     let wanted = args.file.first().map(|path| hosts::topology_with_login(path, &args.login));
     let wanted = wanted.transpose()?;
-    let (login, wanted) = (&args.login, wanted.as_ref());
+    let wanted = wanted.as_ref();
+    let login = &args.login;
     let topology = wanted.map(|wanted| &wanted.topology);
     block_on(async {
         let (cluster, route) =
@@ -50,7 +51,10 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
         }
-        let examined = async { examine(cluster.clone()?, topology, args.check_data).await }.await;
+        let examined = match &cluster {
+            Ok(cluster) => examine(*cluster, topology, args.check_data).await,
+            Err(why) => Err(why.clone().into()),
+        };
         let mut status = match examined {
             Err(mut why) if login.hosts && why.iter().all(hosts::may_be_outage) => {
                 let examined = source.examine(None).await?;
@@ -92,7 +96,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         }
         console.report(status.data.warning().as_slice());
         match args.format {
-            StatusFormat::Text => console.print(&as_text(&status))?,
+            StatusFormat::Text => console.print(&as_text(&status, console))?,
             StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
             // `status > new && mv new old` must publish the metrics of an unhealthy cluster, too.
             StatusFormat::Prometheus => {
@@ -122,7 +126,9 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
         StatusFormat::Text => {
             console.print(&FileStatus::table(&all))?;
             if let Some(FileStatus { file, .. }) = all.iter().find(|it| exit_of(it) != Exit::Done) {
-                let command = args::command_line(&["status", "-f", file], &["file", "recursive"]);
+                let command = console
+                    .invocation
+                    .command_line(&["status", "-f", file], &["file", "recursive"]);
                 console.note(format!("For the details of a cluster: {}", report::code(command)));
             }
         }
@@ -174,9 +180,9 @@ fn with_checked_advice(mut status: Status, file: Option<&Topology>) -> Status {
     status
 }
 
-fn as_text(status: &Status) -> String {
+fn as_text(status: &Status, console: Console) -> String {
     let mut report = status.report();
-    local_help::complete(&mut report.findings);
+    console.invocation.complete(&mut report.findings);
     if let Some(last) = &status.live.last_apply {
         let (plan, by) = (last.plan_id.as_str(), last.by.as_str());
         if last.finished {
@@ -223,7 +229,7 @@ fn print_only_hosts(
             let mut report = HostStatus::report(hosts);
             let incidents = verdict.incidents.into_iter().filter(|_| verdict.has_a_cause);
             report.findings.extend(incidents.map(|incident| incident.finding));
-            local_help::complete(&mut report.findings);
+            console.invocation.complete(&mut report.findings);
             console.print(&text(&report, Depth::Normal))
         }
         StatusFormat::Json => console.print_json(&json::write(&json!({
@@ -252,7 +258,7 @@ async fn watch(
             console.print_json(&json_line(&status))?;
         } else {
             let page = match status {
-                Ok(status) => as_text(&status),
+                Ok(status) => as_text(&status, console),
                 Err(findings) => console.drawn(&findings),
             };
             if is_screen {

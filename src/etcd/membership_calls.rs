@@ -73,10 +73,12 @@ impl Cluster {
             }
             MemberCall::Remove => {
                 client.member_remove(id).await?;
+                if live.disturbances.is_empty() {
+                    return Ok(());
+                }
                 // A removed member's alarms stay active and block writes, so deactivate them. If that fails,
                 // the next observation shows the alarm.
-                let alarms = [AlarmType::Nospace, AlarmType::Corrupt].into_iter();
-                for alarm in alarms.filter(|_| !live.disturbances.is_empty()) {
+                for alarm in [AlarmType::Nospace, AlarmType::Corrupt] {
                     let mut options = AlarmOptions::new();
                     options.with_member(id);
                     let _ = client.alarm(AlarmAction::Deactivate, alarm, Some(options)).await;

@@ -47,17 +47,16 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
             next.fault(now).map(|fault| format!("`{}` {fault}", next.source.as_str()))
         }
         // The member's new settings may name different files from those it uses now. The host checks read those files.
-        None if *probes_hosts => None,
-        None => shown(member).filter(|_| case.op.restarts()),
+        None if *probes_hosts || !case.op.restarts() => None,
+        None => shown(member),
     };
     let mut faults: Vec<_> =
         others.into_iter().filter_map(|other| Some((other, shown(other)?))).collect();
     faults.extend(own.map(|own| (member, own)));
-    if faults.is_empty() {
-        unchecked(certificates).filter(|_| !probes_hosts)
-    } else {
-        Some(refusal(member, faults))
+    if !faults.is_empty() {
+        return Some(refusal(member, faults));
     }
+    if *probes_hosts { None } else { unchecked(certificates) }
 }
 
 /// A restart that may correct its member's own certificate is allowed while the others still wait for theirs.
@@ -67,9 +66,8 @@ fn lacks_name_or_usage(
     others: &[&LiveMember],
 ) -> Option<Finding> {
     let Certificates { lacking, lacking_next, .. } = &case.evidence.certificates;
-    let own = lacking_next
-        .get(case.member)
-        .filter(|_| !case.evidence.probes_hosts && !others.is_empty() && case.op.restarts());
+    let is_judged_here = !case.evidence.probes_hosts && !others.is_empty() && case.op.restarts();
+    let own = if is_judged_here { lacking_next.get(case.member) } else { None };
     let (owner, lack) =
         own.and_then(BTreeSet::first).map(|lack| (member, *lack)).or_else(|| {
             when(!lacking.contains_key(&member.id))?;

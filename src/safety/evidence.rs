@@ -55,8 +55,8 @@ impl NamedEvidence {
     /// Forgets what an action makes outdated, so that a later step can be judged in advance. A member that starts
     /// may use other certificates from then on, and one with other peer URLs may be reached.
     pub(crate) fn forget_after(&mut self, action: &Action) {
-        if let Some(id) =
-            self.member(&action.member).map(|member| member.id).filter(|_| action.op().starts())
+        if action.op().starts()
+            && let Some(id) = self.member(&action.member).map(|member| member.id)
         {
             self.certificates.forget_peer(id);
         }

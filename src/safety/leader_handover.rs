@@ -32,8 +32,10 @@ pub(super) fn leadership_can_move(case: &Case<'_>) -> Option<Finding> {
 pub(super) fn next_leader_reaches_everyone(case: &Case<'_>) -> Option<Finding> {
     let leader = if let Op::MoveLeader { to } = case.op {
         to
+    } else if case.op.takes_down() {
+        case.cluster.leader.as_ref()?
     } else {
-        case.cluster.leader.as_ref().filter(|_| case.op.takes_down())?
+        return None;
     };
     let other = case.evidence.cut_off_by(leader, case.cluster).next()?;
     let message = format!("{other} would be cut off with {leader} as the leader");

@@ -38,6 +38,7 @@ async fn one_run_at_a_time() {
         // The lock is renewed while it is held.
         let taken_at = lock.renewed_at();
         while lock.renewed_at() == taken_at {
+            assert!(taken_at.elapsed() < PATIENCE, "the lock is not renewed");
             sleep(Duration::from_millis(100)).await;
         }
         let waiting = tokio::spawn(async move { Lock::take(&bob, "bob", PATIENCE).await });
@@ -67,7 +68,9 @@ async fn a_lock_is_renewed_again_after_a_stall() {
         let servers = Servers::start(&program, 1, None, &[]);
         let lock = Lock::take(&Arc::new(connect(&servers)), "alice", PATIENCE).await.unwrap();
         servers.freeze(1);
+        let frozen_at = Instant::now();
         while lock.check(FRESH).is_ok() {
+            assert!(frozen_at.elapsed() < PATIENCE, "a lock without a cluster is still confirmed");
             sleep(Duration::from_millis(100)).await;
         }
         let thawed_at = Instant::now();

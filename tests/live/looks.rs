@@ -61,7 +61,7 @@ async fn one_endpoint_shows_all() {
 
 /// Metrics pages are cached, but not across the two looks that precede a promotion.
 #[tokio::test]
-async fn a_lost_connection_shows_after_100_ms() {
+async fn a_cached_page_does_not_hide_a_lost_connection() {
     let mut servers = Servers::start(&Program::all()[0], 3, None, &[]);
     let endpoints = Urls::observed(&[1, 2, 3].map(|i| servers.client_url(i)));
     let everywhere = Settings { endpoints, ..Settings::default() };

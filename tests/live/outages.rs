@@ -44,7 +44,15 @@ impl Sandbox {
     fn etcdctl(&self, arguments: &str) -> String {
         let mut etcdctl = Command::new(self.desk.etcd.with_file_name("etcdctl"));
         etcdctl.args(["--endpoints", &self.desk.client_url(0), "--command-timeout", "60s"]);
-        let ran = etcdctl.args(arguments.split(' ')).output().unwrap();
+        let mut ran = etcdctl.args(arguments.split(' ')).output().unwrap();
+        // etcd changes no member while the connections between the others are new.
+        for _ in 0..300 {
+            if !String::from_utf8_lossy(&ran.stderr).contains("unhealthy cluster") {
+                break;
+            }
+            std::thread::sleep(Duration::from_millis(100));
+            ran = etcdctl.output().unwrap();
+        }
         assert!(ran.status.success(), "{ran:?}");
         String::from_utf8(ran.stdout).unwrap()
     }
@@ -107,8 +115,6 @@ fn a_removed_member_is_not_started_with_the_others() {
     let members = sandbox.etcdctl("member list");
     let id =
         members.lines().find(|line| line.contains("infra2")).unwrap().split(',').next().unwrap();
-    // etcd removes no member during the first seconds of the others' connections.
-    std::thread::sleep(Duration::from_secs(6));
     sandbox.etcdctl(&format!("member remove {id}"));
     sandbox.etcdctl("put after removal");
     (0..2).for_each(|member| sandbox.signal(member, "-TERM"));

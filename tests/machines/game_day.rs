@@ -94,7 +94,8 @@ const ON_A_UNIT: &[Incident] = &[
     on_h2("killed", "killed", "drop_in Restart=no; pkill -KILL -x etcd", "drop_in"),
     on_h2("no-memory", "memory", "drop_in LimitAS=200M; restart", "drop_in"),
     on_h2("failing-wrapper", "unknown", "drop_in \"ExecStartPre=/bin/sh -c 'echo vault refuses TOKEN=hunter2; exit 1'\"; restart", "drop_in"),
-    on_h2("removed", "removed", "etcdctl_h1 member remove $MEMBER", ""),
+    // etcd removes no member while the connections between the others are new.
+    on_h2("removed", "removed", "for _ in $(seq 60); do etcdctl_h1 member remove $MEMBER && break; sleep 0.5; done", ""),
     on_h2(
         "restored-by-hand",
         "otherCluster",
@@ -208,12 +209,6 @@ fn play(layout: &Layout, incident: &Incident) -> Vec<String> {
             .for_each(|host| drop(run(*host, &format!("{FUNCTIONS}{variables}\n{script}"))));
     };
     on_hosts("cp $FILE /root/settings");
-    // etcd removes no member while the connections between the others are new.
-    std::thread::sleep(std::time::Duration::from_secs(if incident.name == "removed" {
-        6
-    } else {
-        0
-    }));
     on_hosts(incident.breaks);
     if incident.name != "listens-elsewhere" {
         wait_for("h2 to fail", || {

@@ -233,8 +233,7 @@ impl<'p> Moment<'_, 'p> {
     }
 
     fn record_reboots(&self) -> Option<Chore<'p>> {
-        self.reboot()?;
-        (!self.state.reboots.is_stored()).then_some(Chore::RecordReboots)
+        (self.reboot().is_some() && !self.state.reboots.is_stored()).then_some(Chore::RecordReboots)
     }
 
     fn record_out_of_service(&self) -> Option<Chore<'p>> {

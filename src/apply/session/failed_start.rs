@@ -82,7 +82,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     pub(super) fn note_state_of_start(&mut self, is_answered: bool) {
-        let live = self.started_member().filter(|_| is_answered).cloned();
+        let live = if is_answered { self.started_member().cloned() } else { None };
         if let Some(start) = &mut self.history.last_start {
             start.note(live.as_ref());
         }

@@ -72,14 +72,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let overdue = self.name_out_of_service();
         returned?;
         // Every step may be done, but then the run is not.
-        match overdue.filter(|_| is_complete) {
-            Some(member) => Err(Finding::error(
-                code::HOOK_FAILED,
-                format!("the hook `afterStart` has not run for {member}"),
-            )
-            .help("run the same command again")),
-            None => Ok(()),
+        if is_complete && let Some(member) = overdue {
+            let message = format!("the hook `afterStart` has not run for {member}");
+            return Err(
+                Finding::error(code::HOOK_FAILED, message).help("run the same command again")
+            );
         }
+        Ok(())
     }
 
     /// Names the members that stay out of service. Returns one of them that could serve, or whose hook the plan has shown.

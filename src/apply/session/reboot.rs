@@ -148,9 +148,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Adds to the failure of a run whether it is the host that has not come back, or only its etcd.
     pub(super) async fn add_state_of_host(&mut self, failure: &mut Finding) {
+        if failure.code != code::NOT_BACK {
+            return;
+        }
         for member in self.recorded_members() {
-            let Some(old) = self.boot_to_end(&member).filter(|_| failure.code == code::NOT_BACK)
-            else {
+            let Some(old) = self.boot_to_end(&member) else {
                 continue;
             };
             let job = self.job_on_host_of(&member);

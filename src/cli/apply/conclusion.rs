@@ -2,7 +2,7 @@
 
 use crate::apply::ending::{Ending, Outcome, Shortfall};
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{Apply, command_line};
+use crate::cli::args::Apply;
 use crate::cli::console::Console;
 use crate::cli::progress::{ProgressView, in_words};
 use crate::cluster::observation::Disturbance;
@@ -19,7 +19,8 @@ pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
 pub(super) fn conclude(
     plan: &Document,
     ending: &Ending,
-    (progress, machines): (&ProgressView, &Machines),
+    progress: &ProgressView,
+    machines: &Machines,
     args: &Apply,
     console: Console,
 ) -> Result<(), Vec<Finding>> {
@@ -117,7 +118,7 @@ fn say_how_to_continue(
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }
-    console.note(format!("To continue: `{}`", next_command(plan, done, args)));
+    console.note(format!("To continue: `{}`", next_command(plan, done, args, console)));
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
     let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
     let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
@@ -139,16 +140,16 @@ fn say_how_to_continue(
     }
 }
 
-fn next_command(plan: &Document, done: usize, args: &Apply) -> String {
+fn next_command(plan: &Document, done: usize, args: &Apply, console: Console) -> String {
     // Once the quorum is back, `--restart` would restart the members that this run has started.
     if plan.is_recovery() && !args.requests.restart.is_empty() {
         let left = plan.steps.iter().skip(done).flat_map(|step| ["--restart", &step.action.member]);
-        let command = command_line(&["apply"], &["until", "restart"]);
+        let command = console.invocation.command_line(&["apply"], &["until", "restart"]);
         return format!("{command} {}", shell_words::join(left)).trim_end().to_owned();
     }
     let left_out: &[_] =
         if plan.still_needs_replace(done) { &["until"] } else { &["until", "replace"] };
-    command_line(&["apply"], left_out)
+    console.invocation.command_line(&["apply"], left_out)
 }
 
 /// Warns that the lost members must be assumed to still have the old cluster's data and settings.

@@ -1,7 +1,7 @@
 //! What `apply` asks the operator before it changes anything.
 
 use crate::base::finding::{Finding, code};
-use crate::cli::args::{Apply, command_line};
+use crate::cli::args::Apply;
 use crate::cli::console::Console;
 use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
@@ -138,5 +138,5 @@ fn ask(question: &str, answer: &str, console: Console) -> Result<(), Finding> {
         return Ok(());
     }
     Err(Finding::error("E0007", "cancelled: the answer did not match; nothing was changed")
-        .detail(format!("the command was `{}`", command_line(&["apply"], &[]))))
+        .detail(format!("the command was `{}`", console.invocation.command_line(&["apply"], &[]))))
 }

@@ -80,6 +80,18 @@ impl Recorder {
         Ok(recorder)
     }
 
+    /// For the text output of one cluster: it records nothing, and leaves signals alone.
+    pub(super) const fn unused() -> Self {
+        let (results, turn) = (Vec::new(), None);
+        Self(Mutex::new(State {
+            form: Form::Text,
+            results,
+            turn,
+            phase: Phase::Idle,
+            is_cancelled: false,
+        }))
+    }
+
     pub(super) fn set_clusters(&self, results: Vec<ApplyResult>) {
         let mut state = self.state();
         (state.results, state.turn) = (results, None);
@@ -133,7 +145,8 @@ impl Recorder {
 
     /// Whether the cluster is to be observed once more.
     pub(super) fn needs_health(&self) -> bool {
-        self.state().phase == Phase::Idle
+        let state = self.state();
+        state.phase == Phase::Idle && state.turn.is_some()
     }
 
     pub(super) fn print(&self, exit: Exit, console: Console) {

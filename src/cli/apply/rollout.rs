@@ -169,14 +169,15 @@ impl Stage<'_> {
         let id = id.unwrap_or_else(|| surveyed.scope().id());
         console.note("");
         console.note(format!("== {}", report::code(self.file.path.display())));
-        args::set_turn(Some((self.file.path.to_string_lossy().into_owned(), id.clone())));
+        console
+            .invocation
+            .set_turn(Some((self.file.path.to_string_lossy().into_owned(), id.clone())));
         recorder.record(|result| *result = ApplyResult::new(Some(id.clone())));
         let (file, expect) = (vec![self.file.path.clone()], vec![ChangeIds(vec![id])]);
         let args = &Apply { file, expect, yes: true, ..args.clone() };
         let console = Console { final_result: Some(recorder), ..console };
-        let exit =
-            apply_one(args, Some(recorder), console).unwrap_or_else(|why| console.fail(&why));
-        args::set_turn(None);
+        let exit = apply_one(args, recorder, console).unwrap_or_else(|why| console.fail(&why));
+        console.invocation.set_turn(None);
         recorder.record(|result| {
             result.set_exit(exit);
             self.learn(result, exit);

@@ -6,7 +6,7 @@ use crate::cli::apply::ApplyResult;
 use crate::cli::apply::confirmation::{check_can_ask, confirm_all};
 use crate::cli::apply::recorder::{Form, Recorder};
 use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
-use crate::cli::args::{Apply, Format, TextOrJson, command_line};
+use crate::cli::args::{Apply, Format, TextOrJson};
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet};
 use crate::cli::output::Results;
@@ -38,7 +38,11 @@ fn apply_all(
     if let Some((index, cause)) = rollout.stop {
         let trouble = rollout.rows().into_iter().nth(index).and_then(|row| row.trouble);
         recorder.record_for(index, |result| result.set_stop(exit, trouble));
-        console.note(way_on(cause, exit, &format!("run `{}`", command_line(&["apply"], &[]))));
+        console.note(way_on(
+            cause,
+            exit,
+            &format!("run `{}`", console.invocation.command_line(&["apply"], &[])),
+        ));
     }
     Ok(exit)
 }
@@ -65,7 +69,7 @@ pub(in crate::cli) fn survey<'f>(
     let rollout =
         Rollout::survey(fleet, &files, async |file| Sighting::live(file, flags, console).await)?;
     let results = results(rollout.stages.iter());
-    console.print(&results.render(Format::Text, args.verbose))?;
+    console.print(&results.render(Format::Text, args.verbose, console))?;
     if files.len() > 1 {
         console.print(&rollout::overview(results.files()))?;
     }

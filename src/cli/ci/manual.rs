@@ -15,7 +15,11 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
     let recorder = Recorder::start(Form::Text, None, console)?;
     let fleet = Fleet::in_order(&args.file, args.recursive)?;
     let mut rollout = several::survey(&fleet, args, console)?;
-    job.summarize(&several::results(rollout.stages.iter()).render(Format::Markdown, false));
+    job.summarize(&several::results(rollout.stages.iter()).render(
+        Format::Markdown,
+        false,
+        console,
+    ));
     let (words, exit) = if args.expect.is_empty() {
         ids(&rollout.stages, job)
     } else {

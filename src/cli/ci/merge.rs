@@ -157,8 +157,8 @@ impl<'a> Run<'a> {
         // A turn has printed its own plan.
         let stopped = self.rollout.stop.and_then(|(index, _)| self.rollout.stages.get(index));
         let unshown = several::results(stopped.into_iter().filter(|stage| stage.turn.is_none()));
-        let _ = self.console.print(&unshown.render(Format::Text, false));
-        let plans = several::results(due).render(Format::Markdown, false);
+        let _ = self.console.print(&unshown.render(Format::Text, false, self.console));
+        let plans = several::results(due).render(Format::Markdown, false, self.console);
         let (headline, way_on) = match (exit, self.rollout.stop) {
             (Exit::Done, _) if outside.is_some() => ("This job has finished", String::new()),
             (Exit::Done, _) => ("The rollout has finished", String::new()),

@@ -83,7 +83,7 @@ fn plan<'f>(
         stages.partition(|it| touched.iter().any(|file| file.path == it.file.path));
     let plans = own.iter().map(|stage| stage.plan.clone()).collect();
     let (results, exit) = plan::report(&touched, plans, names, args, console)?;
-    let mut markdown = results.render(Format::Markdown, false);
+    let mut markdown = results.render(Format::Markdown, false, console);
     if let Some(words) = job.warn_of_unknown_order(fleet, &args.file).filter(|_| !own.is_empty()) {
         markdown = format!("{markdown}\n{}\n", alert("WARNING", &[words]));
     }

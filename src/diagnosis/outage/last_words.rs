@@ -32,12 +32,8 @@ pub(super) fn last_words(facts: &HostFacts, last: &LastStart, cause: Cause) -> V
         RunState::Stopped if message.is_none() => "was stopped".to_owned(),
         RunState::Stopped | RunState::Failed => "failed".to_owned(),
         RunState::OutOfMemory => "was killed for lack of memory".to_owned(),
-        RunState::Killed { signal: 9 } => {
-            "was killed by SIGKILL, by a person or for lack of memory,".to_owned()
-        }
-        RunState::Vanished => {
-            "ended without an error, as after a kill or for lack of memory,".to_owned()
-        }
+        RunState::Killed { signal: 9 } => "was killed by SIGKILL".to_owned(),
+        RunState::Vanished => "ended without an error".to_owned(),
         RunState::Killed { signal } => format!("was killed by signal {signal}"),
     };
     let supervisor = match &facts.supervisor {
@@ -49,9 +45,13 @@ pub(super) fn last_words(facts: &HostFacts, last: &LastStart, cause: Cause) -> V
     };
     let when =
         seconds.filter(|_| state.has_ended()).map(|seconds| format!(" {} ago", age(seconds)));
-    let what = format!("{supervisor} {what}{}", when.unwrap_or_default());
-    let reason = message.map(|message| format!(": {}", quoted(message)));
-    let first = format!("{}{}", what.trim_end_matches(','), reason.unwrap_or_default());
+    let guess = match state {
+        RunState::Killed { signal: 9 } => ", by a person or for lack of memory",
+        RunState::Vanished => ", as after a kill or for lack of memory",
+        _ => "",
+    };
+    let reason = message.map(|message| format!(": {}", quoted(message))).unwrap_or_default();
+    let first = format!("{supervisor} {what}{}{guess}{reason}", when.unwrap_or_default());
     let earlier =
         last_errors(log).filter(|other| cause == Cause::Unknown && Some(*other) != message);
     let earlier = earlier.map(|message| format!("before that: {}", quoted(message)));

@@ -80,7 +80,6 @@ impl MemberOnHost<'_> {
         let Self { topology, members, job, facts, .. } = self;
         let values = &facts.settings().unwrap_or_default();
         let peers = &self.peers.iter().map(|(_, peer)| &peer.readiness).collect::<Vec<_>>();
-        let (changes, awaits_install) = (&[], false);
         let start = Start {
             occasion,
             topology,
@@ -88,20 +87,12 @@ impl MemberOnHost<'_> {
             job,
             facts,
             values,
-            changes,
+            changes: &[],
             peers,
-            awaits_install,
+            awaits_install: false,
         };
         let mut found = obstacles(&start);
-        // If some peers accept it, the fault is with the others. One that has lost its settings accepts nobody.
-        let witnesses =
-            self.peers.iter().filter(|(_, it)| it.settings().is_none_or(|it| has_urls(&it)));
-        let distrust = witnesses.map(|(name, facts)| {
-            let peer = Peer { name: name.clone(), facts, values: facts.settings()? };
-            peers_accept(&start, &[peer])
-        });
-        if let Some(mut finding) =
-            distrust.collect::<Option<Vec<_>>>().and_then(|mut all| all.pop())
+        if let Some(mut finding) = self.rejected_by_all_peers(&start)
             && self.has_settings()
             // An expired certificate needs no other CA.
             && !found.iter().any(|it| it.finding.help.contains(&Remedy::RenewOnHost.into()))
@@ -118,6 +109,20 @@ impl MemberOnHost<'_> {
             found.insert(0, Obstacle { cause: Cause::DamagedData, finding });
         }
         found
+    }
+
+    /// If some peers accept its certificate, the fault is with the others.
+    fn rejected_by_all_peers(&self, start: &Start<'_>) -> Option<Finding> {
+        let mut rejection = None;
+        for (name, facts) in &self.peers {
+            let values = facts.settings()?;
+            // A peer that has lost its settings accepts nobody.
+            if has_urls(&values) {
+                rejection =
+                    Some(peers_accept(start, &[Peer { name: name.clone(), facts, values }])?);
+            }
+        }
+        rejection
     }
 
     /// If not, they are lost or unknown, and their absence proves nothing about certificates.
@@ -293,9 +298,10 @@ impl MemberOnHost<'_> {
     /// The checks of a start expect that connections to the member are refused.
     fn of_listeners(&self) -> Option<Fault> {
         let (facts, member) = (self.facts, self.job.live.as_ref()?);
-        facts.process.as_ref()?;
         let own = || facts.readiness.listeners.iter().filter(|listener| facts.is_own(listener));
-        own().next()?;
+        if facts.process.is_none() || own().next().is_none() {
+            return None;
+        }
         let is_unheard = |url: &&Url| {
             facts.machine.has_address(url.host())
                 && !url.is_socket()

@@ -114,7 +114,7 @@ fn before_move<'a>(now: &'a Recording, live: &LiveMember) -> Option<&'a LiveMemb
         matches!(step.op(), Op::MoveData { .. }) && live.name.as_ref() == Some(&step.member)
     };
     let old = intent.base.member(live.id).filter(|old| old.client_urls == live.client_urls);
-    old.filter(|_| intent.steps.iter().any(moves_it))
+    if intent.steps.iter().any(moves_it) { old } else { None }
 }
 
 /// Whether the plan streams the data of the only voter. While that voter is down, the intent cannot be read.

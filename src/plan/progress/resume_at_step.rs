@@ -44,6 +44,9 @@ impl Document {
     ///
     /// The rest has a purpose of its own: once the first member of a bootstrap runs, the others simply join it.
     pub(crate) fn rest(&self, now: &Observation) -> Self {
+        if now.cluster_id != self.base.cluster_id {
+            return self.clone();
+        }
         let mut cluster = self.observed(now);
         let done = self.stages.iter().position(|stage| {
             // The member list does not show where data is.
@@ -53,7 +56,7 @@ impl Document {
             }
             stage.same_members(&cluster)
         });
-        let Some(done) = done.filter(|_| now.cluster_id == self.base.cluster_id) else {
+        let Some(done) = done else {
             return self.clone();
         };
         let mut rest = self.plan.clone();

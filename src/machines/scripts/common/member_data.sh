@@ -28,7 +28,12 @@ in_words() {
 }
 
 # Prints what the data directory holds, as one token. etcd's log begins with its member and cluster ids (IDS). An
-# entry is a record of kind 2, preceded by its 8-byte length (wal/encoder.go).
+# entry is a record of kind 2, preceded by its 8-byte length (wal/encoder.go). For example:
+#
+#   2d 00 00 00 00 00 00 83   the length; the last byte is 00, or 80 plus the bytes of padding
+#   08 02                     field 1, the kind: 2 for an entry, 5 for a snapshot
+#   10 d4 9f 03               field 2, a checksum of one to five bytes
+#   1a 25 08 00               field 3, the content, after its length; a snapshot's begins with 08 and its index
 data() {
   set -- "${WAL_DIR:-$DATA_DIR/member/wal}"/*.wal
   log=$1

@@ -14,7 +14,7 @@ start_container() {
     if [ "$HOW" = restart ]; then set -- restart -t 30; else set -- start; fi
     engine "$@" "${CONTAINERS%% *}" >/dev/null
   fi
-  [ -n "$before" ] && [ "$HOW" = start ] || await_container
+  if [ -z "$before" ] || [ "$HOW" = restart ]; then await_container; fi
   restore_policy
   persist_containers
 }
@@ -22,10 +22,11 @@ start_container() {
 # With root as its user, the owner does not matter.
 give_data_to_container() {
   [ -e "$DATA_DIR" ] || labelled install -d -m 700 "$DATA_DIR"
-  [ -z "$CONTAINER_USER" ] || [ -n "$before" ] || ! owner=$(numeric "${CONTAINER_USER%%:*}") ||
+  if [ -n "$CONTAINER_USER" ] && [ -z "$before" ] && owner=$(numeric "${CONTAINER_USER%%:*}"); then
     for folder in "$DATA_DIR" ${WAL_DIR:+"$WAL_DIR"}; do
       [ ! -e "$folder" ] || chown -R --from=root "$owner" "$folder/"
     done
+  fi
   make_log_parent
 }
 

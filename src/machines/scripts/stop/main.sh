@@ -7,11 +7,14 @@ if [ "$IS_DISABLED" = no ]; then
   has_no_other_supervisor
   # Ask first: a unit that is disabled no longer shows that it was in use.
   doubt=$(doubts | sed -n 1p)
-  [ -z "$doubt" ] || [ "$(data)" = empty ] || (supervisor_is_known) 2>&1 || true
-  # Only a separate log may be left, and the note needs its folder.
-  [ -e "$DATA_DIR/member" ] || [ "$(data)" = empty ] ||
-    { labelled mkdir -p "$DATA_DIR/member" && chown --reference="$DATA_DIR" "$DATA_DIR/member"; } || true
-  # After a power cut between here and the note below, nothing would show any more that the unit was all.
+  if [ "$(data)" != empty ]; then
+    if [ -n "$doubt" ]; then (supervisor_is_known) 2>&1 || true; fi
+    # Only a separate log may be left, and the note needs its folder.
+    if [ ! -e "$DATA_DIR/member" ] && labelled mkdir -p "$DATA_DIR/member"; then
+      chown --reference="$DATA_DIR" "$DATA_DIR/member" || true
+    fi
+  fi
+  # After a power cut before the note below, nothing would record that this unit was the only thing that starts etcd.
   if [ -z "$doubt" ] && touch "$DATA_DIR/$CONFIRMED" 2>/dev/null; then
     # The same holds after a failure, if the unit is disabled by then.
     withdraw() { [ -n "$(supervisor_doubts)" ] || rm -f "$DATA_DIR/$CONFIRMED"; }

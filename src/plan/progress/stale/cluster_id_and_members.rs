@@ -13,7 +13,7 @@ pub(crate) fn position_from(
     cluster: &ClusterModel,
 ) -> Result<usize, Finding> {
     let is_expected = plan.stages.iter().skip(done).any(|stage| stage.same_members(cluster));
-    if let Some(position) = plan.position(cluster).filter(|_| is_expected) {
+    if is_expected && let Some(position) = plan.position(cluster) {
         return Ok(position);
     }
     if plan.is_recovery() && plan.stages.iter().all(|stage| stage.id != cluster.id) {

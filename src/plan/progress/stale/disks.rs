@@ -50,14 +50,14 @@ pub(crate) fn check_disks(
     let reads_backup =
         plan.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, .. }));
     let first = plan.steps.iter().find(|step| step.op().starts());
-    let first = first.filter(|_| !reads_backup).map(|step| &step.action.member);
+    let first = if reads_backup { None } else { first.map(|step| &step.action.member) };
     let begin = disks().filter(|(name, disk)| first == Some(name) || disk.state == DiskState::Runs);
     let lost_its_data = |name: &&Name| survey.disks.get(*name).is_some_and(Option::is_none);
     if let Some(name) = first.filter(lost_its_data) {
         let message = format!("`{name}` no longer has the data that this plan recovers from");
         return Err(plan_again(&message));
     }
-    let farthest = begin.map(|(_, disk)| disk.log.end()).max().filter(|_| first.is_some());
+    let farthest = if first.is_some() { begin.map(|(_, disk)| disk.log.end()).max() } else { None };
     let has_part = |name: &Name| plan.steps_of(name).next().is_some();
     let is_stale = |(name, disk): &(&Name, &Disk)| {
         let is_later = has_part(name) && farthest.is_some_and(|end| disk.log.end() > end);

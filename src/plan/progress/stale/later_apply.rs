@@ -64,12 +64,13 @@ impl Observation {
         if planned.last_apply.as_ref() == Some(last) {
             return None;
         }
-        // A restore resets the raft index, and a cluster without a leader may have reported too low an index.
-        let is_restored = self.raft_index < Some(last.raft_index);
+        // A restore resets the raft index.
+        if self.raft_index < Some(last.raft_index) {
+            return None;
+        }
+        // A cluster without a leader may have reported too low an index.
         let index = planned.leader.and(planned.raft_index);
-        let index = index
-            .or(planned.last_apply.as_ref().map(|known| known.raft_index))
-            .filter(|_| !is_restored)?;
+        let index = index.or(planned.last_apply.as_ref().map(|known| known.raft_index))?;
         (index < last.raft_index).then(|| {
             Finding::refusal(
                 code::STALE_PLAN,

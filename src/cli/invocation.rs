@@ -1,0 +1,156 @@
+//! The command line of this process, from which the commands in helps and follow-ups are made.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::{env, fmt, iter};
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command};
+
+use crate::backend::journal;
+use crate::base::finding::Finding;
+use crate::report::pasteable_commands::{self, is_shown_as_it_is};
+
+pub(super) struct Invocation {
+    command: Command,
+    matches: ArgMatches,
+    /// During a rollout: the file and the change id of the cluster whose turn it is, which its commands name.
+    turn: Mutex<Option<(String, String)>>,
+    /// The topology file of the saved plan that this process applies.
+    file_of_plan: OnceLock<String>,
+}
+
+impl Invocation {
+    pub(super) fn new(command: Command, matches: ArgMatches) -> Self {
+        Self { command, matches, turn: Mutex::default(), file_of_plan: OnceLock::new() }
+    }
+
+    pub(super) fn set_turn(&self, turn: Option<(String, String)>) {
+        *self.turn.lock().unwrap_or_else(PoisonError::into_inner) = turn;
+    }
+
+    pub(super) fn set_file_of_plan(&self, file: &str) {
+        self.file_of_plan.get_or_init(|| file.to_owned());
+    }
+
+    /// Makes the commands in these findings ready to be pasted.
+    pub(super) fn complete(&self, findings: &mut [Finding]) {
+        if findings.is_empty() {
+            return;
+        }
+        if let Some(file) = self.file_of_plan.get().cloned().or_else(|| self.only_file())
+            && Path::new(&file).is_file()
+        {
+            pasteable_commands::complete(findings, &file, &self.connection_flags());
+        } else if let Some(flags) = self.from_host_flags().filter(|flags| is_shown_as_it_is(flags))
+        {
+            // `adopt` overwrites no file.
+            let names = (1..1000).map(|number| format!("cluster-{number}.yaml"));
+            pasteable_commands::complete_without_file(
+                findings,
+                names.filter(|name| !Path::new(name).exists()),
+                &flags,
+            );
+        } else if let Some(flags) = self.endpoint_flags().filter(|flags| is_shown_as_it_is(flags)) {
+            pasteable_commands::complete_without_file(
+                findings,
+                iter::empty(),
+                &format!("{flags} --hosts"),
+            );
+        }
+    }
+
+    /// This `apply`, as it is repeated later. Whoever does that has confirmed nothing yet.
+    pub(super) fn for_journal(&self, plan: Option<PathBuf>) -> Option<journal::Invocation> {
+        let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until", "format"];
+        let directory = env::current_dir().ok()?.to_str()?.to_owned();
+        Some(journal::Invocation {
+            command: self.command_line(&["apply"], &left_out),
+            directory,
+            plan,
+        })
+    }
+
+    /// Builds a follow-up command line: `start`, then the arguments of this invocation that the new command also
+    /// accepts, except those in `left_out`. The password is omitted.
+    pub(super) fn command_line(&self, start: &[&str], left_out: &[&str]) -> String {
+        let mut words = vec!["etcdplan".to_owned()];
+        words.extend(start.iter().map(|word| (*word).to_owned()));
+        let name = start.first().copied().unwrap_or_default();
+        words.extend(self.given(name, |id| !left_out.contains(&id)));
+        shell_words::join(words)
+    }
+
+    /// The flags of this invocation that say how to reach the cluster. None of them confirms anything.
+    pub(super) fn connection_flags(&self) -> Vec<String> {
+        self.given("apply", |id| ["endpoints", "cacert", "cert", "key", "user"].contains(&id))
+    }
+
+    /// The flags of this invocation that lead to the cluster, if `--from-host` is among them.
+    fn from_host_flags(&self) -> Option<String> {
+        let is_given = !self.given("adopt", |id| id == "from_host").is_empty();
+        let login = self.given("adopt", |id| ["from_host", "ssh_user", "ssh_config"].contains(&id));
+        is_given.then(|| shell_words::join([login, self.connection_flags()].concat()))
+    }
+
+    /// The same, if only `--endpoints` leads to the cluster.
+    fn endpoint_flags(&self) -> Option<String> {
+        let has = |wanted| !self.given("apply", |id| id == wanted).is_empty();
+        (has("endpoints") && !has("file") && !has("plan"))
+            .then(|| shell_words::join(self.connection_flags()))
+    }
+
+    /// The value of `-f`, if there is exactly one.
+    fn only_file(&self) -> Option<String> {
+        let [_flag, file] = <[String; 2]>::try_from(self.given("apply", |id| id == "file")).ok()?;
+        Some(file)
+    }
+
+    /// The wanted arguments of this invocation, as the command `name` takes them.
+    fn given(&self, name: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
+        let mut words = Vec::new();
+        let Self { command, matches, .. } = self;
+        let arguments = command.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
+        let Some((_, parsed)) = matches.subcommand() else { return words };
+        let parsed = parsed.subcommand().map_or(parsed, |(_, inner)| inner);
+        let turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        for argument in arguments {
+            let id = argument.get_id();
+            if let Some((file, change)) = turn.as_ref().filter(|_| is_wanted(id.as_str())) {
+                match id.as_str() {
+                    "file" => words.extend(["-f".to_owned(), file.clone()]),
+                    "expect" => words.extend(["--expect".to_owned(), change.clone()]),
+                    _ => {}
+                }
+                if ["file", "expect", "recursive"].contains(&id.as_str()) {
+                    continue;
+                }
+            }
+            let is_given = parsed.ids().any(|present| present == id)
+                && parsed.value_source(id.as_str()) == Some(ValueSource::CommandLine);
+            if !is_given || !is_wanted(id.as_str()) {
+                continue;
+            }
+            let short = argument.get_short().map(|short| format!("-{short}"));
+            let flag = short.or_else(|| Some(format!("--{}", argument.get_long()?)));
+            if !argument.get_action().takes_values() {
+                words.extend(flag);
+                continue;
+            }
+            for value in parsed.get_raw(id.as_str()).into_iter().flatten() {
+                let value = value.to_string_lossy();
+                let name = value.split(':').next().unwrap_or_default();
+                words.extend(flag.clone());
+                words.push(if id == "user" { name.to_owned() } else { value.into_owned() });
+            }
+        }
+        words
+    }
+}
+
+/// The arguments may hold a password.
+impl fmt::Debug for Invocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Invocation")
+    }
+}
