@@ -64,7 +64,7 @@ pub trait Backend {
     /// The cluster.
     type Etcd: Etcd;
     /// The hosts of its members.
-    type Hosts: Hosts;
+    type Hosts: HostOperations;
 
     /// The cluster.
     fn etcd(&self) -> &Arc<Self::Etcd>;
@@ -289,14 +289,14 @@ pub trait Lease {
 }
 
 /// The members' hosts, through the driver that the topology file names.
-pub trait Hosts {
+pub trait HostOperations {
     /// The facts of the hosts of all live members and all entries, also about the settings that they were `given`.
     /// `None`: this driver does not probe hosts.
     fn facts(
         &self,
         live: &Observation,
         given: &GivenSettings,
-    ) -> impl Future<Output = Option<hosts::Hosts>>;
+    ) -> impl Future<Output = Option<hosts::Sites>>;
 
     /// Inspects the data directory of each member in the file.
     fn inspect_disks(&self, topology: &Topology) -> impl Future<Output = DiskInspections>;

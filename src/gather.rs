@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use futures_util::future::{OptionFuture, join_all};
 
 use crate::backend::keys::{installs, last_apply, out_of_service};
-use crate::backend::{Etcd, Hosts};
+use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::observation::Observation;
@@ -21,7 +21,7 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::progress::interrupted_move;
 use crate::topology::{Hook, Hooks, MemberSpec, Topology};
 
-use look::{is_silence, look};
+use look::{is_no_answer, look};
 
 /// A topology file, and the hosts that it names.
 pub(crate) struct TopologyFile<'a, H> {
@@ -32,7 +32,7 @@ pub(crate) struct TopologyFile<'a, H> {
 
 /// An observation with its evidence. Host names are resolved too, because two names may point to one machine.
 pub(crate) async fn recording(
-    file: Option<TopologyFile<'_, impl Hosts>>,
+    file: Option<TopologyFile<'_, impl HostOperations>>,
     cluster: &impl Etcd,
 ) -> Result<Recording, Vec<Finding>> {
     let wanted = file.as_ref();
@@ -101,10 +101,10 @@ pub(crate) async fn recording(
 
 /// No member answers while the only voter is down for a move. The last observation is then read from its new host.
 async fn look_during_move(
-    hosts: Option<&impl Hosts>,
+    hosts: Option<&impl HostOperations>,
     why: Vec<Finding>,
 ) -> Result<Recording, Vec<Finding>> {
-    let Some(hosts) = hosts.filter(|_| is_silence(&why)) else { return Err(why) };
+    let Some(hosts) = hosts.filter(|_| is_no_answer(&why)) else { return Err(why) };
     match hosts.recorded_outage().await {
         Ok(recorded) => recorded.ok_or(why),
         Err(unread) => Err([why, vec![unread]].concat()),
@@ -112,7 +112,10 @@ async fn look_during_move(
 }
 
 /// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.
-pub(crate) async fn host_facts(hosts: &impl Hosts, now: &Recording) -> Option<hosts::Hosts> {
+pub(crate) async fn host_facts(
+    hosts: &impl HostOperations,
+    now: &Recording,
+) -> Option<hosts::Sites> {
     hosts.facts(&interrupted_move::members_on_hosts(now), &now.evidence.settings).await
 }
 

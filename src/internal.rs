@@ -12,7 +12,7 @@ pub use crate::evidence::intent::{Intent, Restarted};
 pub use crate::evidence::last_change::LastChange;
 pub use crate::evidence::links::BrokenLink;
 pub use crate::evidence::recording::{Evidence, Recording};
-pub use crate::evidence::remains::Remains;
+pub use crate::evidence::remains::RecoveryEvidence;
 pub use crate::evidence::silence::Silence;
 pub use crate::plan::advice::make_with_advice;
 pub use crate::plan::document::Document;
@@ -34,11 +34,11 @@ pub use crate::apply::before_first_step::{
 };
 pub use crate::apply::ending::{Ending, Outcome, Shortfall, end_without_run};
 pub use crate::apply::expected_change_id::check_is_expected;
-pub use crate::apply::run_loop::Readiness;
+pub use crate::apply::run_loop::AfterChores;
 pub use crate::apply::session::aftermath::Aftermath;
 pub use crate::apply::session::{RunEnd, SessionFlags, run_session};
 pub use crate::backend::{
-    Backend, Call, Clock, Etcd, Hosts, JournalLine, Keys, Lease, OnCopy, Say,
+    Backend, Call, Clock, Etcd, HostOperations, JournalLine, Keys, Lease, OnCopy, Say,
 };
 pub use crate::base::exit_code::Exit;
 pub use crate::etcd::lock::LockAttempt;
@@ -58,9 +58,7 @@ pub use crate::evidence::databases::Database;
 pub use crate::evidence::disks::DiskInspections;
 pub use crate::evidence::features::Features;
 pub use crate::evidence::given_settings::GivenSettings;
-pub use crate::evidence::hosts::{
-    ApiReadiness, ApiServer, ControlPlane, HostReport, Hosts as HostFacts,
-};
+pub use crate::evidence::hosts::{ApiReadiness, ApiServer, ControlPlane, HostReport, Sites};
 pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};

@@ -118,7 +118,8 @@
 //! | | How does the same command continue an apply? | `plan/progress/interrupted_or_new_plan.rs` |
 //! | | How is an interrupted move recognized? | `plan/progress/interrupted_move.rs` |
 //! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/how_long_to_wait.rs` |
-//! | | What does it do around a step, and in which order? | `apply/session/around_each_step.rs` |
+//! | | Which errors are retried? | `is_retryable` in `apply/run/how_long_to_wait.rs` |
+//! | | What does it do around a step, and in which order? | `apply/session/chores.rs` |
 //! | | When does a run take the lock? | `apply/session/when_to_lock.rs` |
 //! | | Which hook runs when, also after a failure? | `plan/hooks.rs`, `apply/session/hooks.rs` |
 //! | | How is a host rebooted, and only once? | `plan/reboots.rs`, `apply/session/reboot.rs` |
@@ -144,7 +145,7 @@
 //! | | How does a connection go through ssh? | `etcd/network.rs`, `machines/ssh/tunnels.rs` |
 //! | | Which certificate is read from a host? | `machines/ssh/etcd_access.rs`, `evidence/hosts/tls_files.rs` |
 //! | | What makes a container, and where is its data? | `machines/ssh/probe/containers.rs` |
-//! | | Which commands start and stop etcd? | `machines/scripts/start/`, `machines/scripts/stop/` |
+//! | | Which commands start and stop etcd? | `machines/shell/start/`, `machines/shell/stop/` |
 //! | Kubernetes | Which API server depends on a member? | `machines/ssh/probe/api_server.rs` |
 //! | | When is it stopped, started and waited for? | `plan/api_servers.rs`, `apply/session/api_servers.rs` |
 //! | | What is left to `kubeadm join`? | `plan/preflight/control_plane.rs` |

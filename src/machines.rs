@@ -44,7 +44,7 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{ControlPlane, HostReport, Hosts};
+use crate::evidence::hosts::{ControlPlane, HostReport, Sites};
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::Secrets;
 use crate::plan::document::Document;
@@ -134,7 +134,7 @@ impl Machines {
         &self,
         live: &Observation,
         given: &GivenSettings,
-    ) -> Option<Hosts> {
+    ) -> Option<Sites> {
         let HostDriver::Ssh(ssh) = &self.driver else { return None };
         Some(ssh.host_facts(live, given).await)
     }

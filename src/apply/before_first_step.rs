@@ -6,7 +6,7 @@ use crate::apply::RunOptions;
 use crate::apply::run::out_of_time;
 use crate::apply::session::deadline::Deadline;
 use crate::backend::keys::last_apply;
-use crate::backend::{Etcd, Hosts};
+use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Finding, code, permit};
 use crate::base::text::Text;
 use crate::base::version::Version;
@@ -67,7 +67,7 @@ pub async fn check_before_first_step(
     plan: &Document,
     age: PlanAge,
     cluster: &impl Etcd,
-    hosts: &mut impl Hosts,
+    hosts: &mut impl HostOperations,
     notices: &mut impl Notices,
 ) -> Result<(), Vec<Finding>> {
     let by_todays_rules = plan.check_safe_now()?;
@@ -97,7 +97,7 @@ pub async fn prepare_recovery(
     plan: &Document,
     options: &mut RunOptions,
     cluster: &impl Etcd,
-    hosts: &impl Hosts,
+    hosts: &impl HostOperations,
     notices: &mut impl Notices,
 ) -> Result<DisksAtStart, Vec<Finding>> {
     if !plan.is_recovery() {
@@ -116,7 +116,7 @@ pub async fn prepare_recovery(
 async fn check_disks_and_upload(
     plan: &Document,
     cluster: &impl Etcd,
-    hosts: &impl Hosts,
+    hosts: &impl HostOperations,
     notices: &mut impl Notices,
 ) -> Result<DisksAtStart, Vec<Finding>> {
     let remains = hosts.inspect_disks(&plan.topology).await;
@@ -147,7 +147,7 @@ async fn check_disks_and_upload(
 async fn check_hosts(
     plan: &Document,
     cluster: &impl Etcd,
-    hosts: &mut impl Hosts,
+    hosts: &mut impl HostOperations,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let driver = &plan.topology.driver;
     let may_be_begun = match plan.purpose() {
@@ -238,7 +238,7 @@ async fn judge_starts(
     plan: &Document,
     age: PlanAge,
     cluster: &impl Etcd,
-    hosts: &impl Hosts,
+    hosts: &impl HostOperations,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let mut evidence = Evidence { quotas_on_hosts: hosts.next_quotas(), ..Evidence::default() };
     let is_needed = plan.purpose() == Purpose::Change

@@ -9,7 +9,7 @@ use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
 use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::keys::last_apply::{self, ApplyState};
-use crate::backend::{Backend, Etcd, Hosts as _, Lease as _};
+use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;

@@ -34,7 +34,7 @@ use recoverable_failures::Failure;
 
 /// Longer than an election takes. During one, a healthy member may look dead, leadership may move back, and
 /// raft may drop a change that etcd has accepted.
-const ELECTION: Duration = Duration::from_secs(3);
+const USUAL_ELECTION: Duration = Duration::from_secs(3);
 
 /// The interval between the two observations that must both find a learner in sync.
 const TWO_LOOKS: Duration = Duration::from_millis(100);
@@ -179,7 +179,7 @@ impl<'p> Run<'p> {
 
     /// Each clock stops at its limit, so that the model check can visit every state of a run.
     fn pass(&mut self, time: Duration) {
-        self.turn.lasted = (self.turn.lasted + time).min(ELECTION);
+        self.turn.lasted = (self.turn.lasted + time).min(USUAL_ELECTION);
         self.pass_between_steps(time);
     }
 
@@ -244,7 +244,7 @@ impl<'p> Run<'p> {
         let message = format!("the other members are still connecting to {}", action.member);
         let finding = Finding::not_yet(code::NO_EFFECT_YET, message);
         let has_peers = cluster.members.len() > 1;
-        let waits = is_new && has_peers && self.lasts(Condition::AwaitsEffect) < ELECTION;
+        let waits = is_new && has_peers && self.lasts(Condition::AwaitsEffect) < USUAL_ELECTION;
         if waits { Err(finding) } else { Ok(()) }
     }
 
@@ -264,8 +264,8 @@ impl<'p> Run<'p> {
         if self.turn.sent.as_ref() != Some(action) {
             self.turn.answer = None;
         }
-        let is_overdue =
-            self.turn.condition == Some(Condition::AwaitsEffect) && self.turn.lasted >= ELECTION;
+        let is_overdue = self.turn.condition == Some(Condition::AwaitsEffect)
+            && self.turn.lasted >= USUAL_ELECTION;
         let disarms_no_space = action.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
         match self.turn.answer.take() {
             None if is_under_way(action, cluster) => Err(no_effect),

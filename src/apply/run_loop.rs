@@ -15,7 +15,7 @@ const MOST_OUTDATED: usize = 20;
 
 /// Whether an action may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Readiness {
+pub enum AfterChores {
     /// Nothing else is due before it.
     Ready,
     /// Something was done or time has passed, so the action must be judged again.
@@ -28,7 +28,7 @@ pub trait Environment {
     fn observe(&mut self) -> impl Future<Output = Observed>;
 
     /// Does the next thing that is due before an action, if there is one.
-    fn get_ready(&mut self, action: &Action) -> impl Future<Output = Result<Readiness, Finding>>;
+    fn get_ready(&mut self, action: &Action) -> impl Future<Output = Result<AfterChores, Finding>>;
 
     /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet*
     /// the action may still take effect; after any other error it will not, even if retried.
@@ -61,8 +61,8 @@ pub async fn run_plan(
         world.note(Event::Look(run.done(), standing))?;
         if let Next::Act(action) = &next {
             match world.get_ready(action).await {
-                Ok(Readiness::Ready) => {}
-                Ok(Readiness::ObserveAgain) => {
+                Ok(AfterChores::Ready) => {}
+                Ok(AfterChores::ObserveAgain) => {
                     run.pass_between_steps(world.now().saturating_sub(before));
                     before = world.now();
                     continue;

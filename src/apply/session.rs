@@ -1,9 +1,9 @@
 //! One run of a plan, with all that surrounds its actions: the lock, the intent, the evidence, the preparations and the
-//! hooks. `run/` says which action comes next, and `around_each_step.rs` what is due before it.
+//! hooks. `run/` says which action comes next, and `chores.rs` what is due before it.
 
 pub(crate) mod aftermath;
 mod api_servers;
-mod around_each_step;
+mod chores;
 pub(super) mod deadline;
 mod downgrade_conversions;
 mod evidence;
@@ -27,10 +27,10 @@ use std::time::Duration;
 use crate::apply::before_first_step::DisksAtStart;
 use crate::apply::operator::Operator;
 use crate::apply::run::Observed;
-use crate::apply::run_loop::{Environment, Readiness, run_plan};
+use crate::apply::run_loop::{AfterChores, Environment, run_plan};
 use crate::apply::{Event, Look, RunOptions};
 use crate::backend::journal::Fact;
-use crate::backend::{Backend, Call, Clock as _, Etcd as _, Hosts as _, JournalLine};
+use crate::backend::{Backend, Call, Clock as _, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
@@ -45,7 +45,7 @@ use crate::plan::progress::Progress;
 use crate::plan::purpose::Purpose;
 
 use aftermath::Aftermath;
-use around_each_step::{Chore, ChoreState};
+use chores::{Chore, ChoreState};
 use deadline::{Deadline, RunLimits};
 use failed_start::LastStarted;
 use last_apply_record::{Record, RecordState};
@@ -180,13 +180,13 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         Observed { look, seen, unfinished_upkeep, failed_start }
     }
 
-    async fn get_ready(&mut self, action: &Action) -> Result<Readiness, Finding> {
-        while let Some(chore) = around_each_step::next(&self.progress, &self.chores, Some(action)) {
-            if Box::pin(self.do_chore(chore)).await? == Readiness::ObserveAgain {
-                return Ok(Readiness::ObserveAgain);
+    async fn get_ready(&mut self, action: &Action) -> Result<AfterChores, Finding> {
+        while let Some(chore) = chores::next(&self.progress, &self.chores, Some(action)) {
+            if Box::pin(self.do_chore(chore)).await? == AfterChores::ObserveAgain {
+                return Ok(AfterChores::ObserveAgain);
             }
         }
-        Ok(Readiness::Ready)
+        Ok(AfterChores::Ready)
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
@@ -285,7 +285,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// Does a chore, and returns whether the last observation still counts.
-    async fn do_chore(&mut self, chore: Chore<'_>) -> Result<Readiness, Finding> {
+    async fn do_chore(&mut self, chore: Chore<'_>) -> Result<AfterChores, Finding> {
         match chore {
             Chore::ForgetInstall { host } => self.forget_install(&host).await,
             Chore::ForgetRemoved(member) => self.record_in_service(member).await,
@@ -306,24 +306,24 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Chore::RunHook(hook, step, member) => self.call_hook(hook, Some(step), &member).await?,
             Chore::CheckHost(step, member) => self.check_before_reboot(step, &member).await?,
         }
-        Ok(Readiness::ObserveAgain)
+        Ok(AfterChores::ObserveAgain)
     }
 
     fn has_last_chore(&self) -> bool {
-        around_each_step::next(&self.progress, &self.chores, None).is_some()
+        chores::next(&self.progress, &self.chores, None).is_some()
     }
 
     async fn do_last_chores(&mut self) -> Result<(), Finding> {
-        while let Some(chore) = around_each_step::next(&self.progress, &self.chores, None) {
+        while let Some(chore) = chores::next(&self.progress, &self.chores, None) {
             Box::pin(self.do_chore(chore)).await?;
         }
         Ok(())
     }
 
-    async fn pause(&mut self, action: Action) -> Result<Readiness, Finding> {
+    async fn pause(&mut self, action: Action) -> Result<AfterChores, Finding> {
         let has_waited = self.operator.pause(&action).await?;
         self.chores.allowed = Some(action);
-        Ok(if has_waited { Readiness::ObserveAgain } else { Readiness::Ready })
+        Ok(if has_waited { AfterChores::ObserveAgain } else { AfterChores::Ready })
     }
 
     async fn perform(&mut self, action: &Action) -> Result<(), Finding> {
@@ -370,10 +370,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// Observes the cluster while this run holds the lock.
-    async fn see(&mut self) -> Result<ClusterModel, Vec<Finding>> {
-        let mut cluster = self.lock_and_look().await?;
+    async fn observe_with_lock(&mut self) -> Result<ClusterModel, Vec<Finding>> {
+        let mut cluster = self.lock_and_observe().await?;
         if self.lacks_lock(&cluster) {
-            cluster = self.lock_and_look().await?;
+            cluster = self.lock_and_observe().await?;
         }
         if self.lacks_lock(&cluster) {
             return Err(Finding::not_yet(
@@ -389,7 +389,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(self.progress.check_age(cluster)?)
     }
 
-    async fn lock_and_look(&mut self) -> Result<ClusterModel, Vec<Finding>> {
+    async fn lock_and_observe(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         if let Err(no_lock) = self.hold_lock().await
             && !self.continues_outage().await
         {
@@ -423,12 +423,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// Shows a line to the operator.
-    fn say(&mut self, line: impl Into<Text>) {
+    fn show(&mut self, line: impl Into<Text>) {
         self.operator.show(Event::Output(&line.into()));
     }
 
     /// Shows a line to the operator, and writes it to the journal.
-    fn tell(&mut self, line: impl Into<Text>) -> Result<(), Finding> {
+    fn show_and_journal(&mut self, line: impl Into<Text>) -> Result<(), Finding> {
         let line = line.into();
         self.operator.show(Event::Output(&line));
         self.backend.write_journal(JournalLine::Remark(line.as_str()))

@@ -38,7 +38,7 @@ use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
 
-use conclusion::{conclude, name_new_cluster, reservation};
+use conclusion::{conclude, print_new_cluster_id, reservation};
 use confirmation::{check_can_ask, confirm};
 use recorder::{Form, Recorder};
 pub(super) use result::ApplyResult;
@@ -156,7 +156,7 @@ impl OneApply<'_> {
         if let Some(exit) = end_without_run(plan, input.task(), expected, cluster, say).await {
             if plan.applyable {
                 recorder.record(|result| result.set_unchanged(plan, exit));
-                name_new_cluster(plan, args, console);
+                print_new_cluster_id(plan, args, console);
             }
             return Ok(exit);
         }

@@ -12,7 +12,7 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, PlanInput};
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{Hosts, Site, StoredCluster};
+use crate::evidence::hosts::{Site, Sites, StoredCluster};
 use crate::evidence::recording::Evidence;
 use crate::machines::{Machines, Route};
 use crate::report::adopt::{self, Reached};
@@ -86,7 +86,7 @@ impl HostSource<'_> {
         Ok(ExaminedHosts { evidence, topology: topology.unwrap_or(probed), has_file: false })
     }
 
-    pub(super) async fn facts(self, live: &Observation) -> Result<Hosts, Finding> {
+    pub(super) async fn facts(self, live: &Observation) -> Result<Sites, Finding> {
         let (_, machines) = self.machines(Some(live), &self.known_members(Some(live)))?;
         Ok(machines.host_facts(live, &GivenSettings::default()).await.unwrap_or_default())
     }
@@ -148,7 +148,7 @@ pub(super) fn with_file_for_advice(
     live: &Observation,
     check: impl FnOnce(&Topology),
 ) {
-    let reached = Reached { ssh: &Ssh::default(), hosts: &Hosts::default() };
+    let reached = Reached { ssh: &Ssh::default(), hosts: &Sites::default() };
     let drafted = file.is_none().then(|| adopted(live, &Route::default(), Some(reached))).flatten();
     if let Some(topology) = file.or(drafted.as_ref().map(|wanted| &wanted.topology)) {
         check(topology);

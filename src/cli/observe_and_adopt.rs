@@ -13,7 +13,7 @@ use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, args, block_on, file, hosts};
 use crate::cluster::observation::Observation;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::Hosts;
+use crate::evidence::hosts::Sites;
 use crate::evidence::recording::Recording;
 use crate::gather::look::look;
 use crate::gather::planning::needs_ssh;
@@ -91,7 +91,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         reached,
     );
     console.report(&warnings);
-    for (host, server) in seen.iter().flat_map(Hosts::api_servers) {
+    for (host, server) in seen.iter().flat_map(Sites::api_servers) {
         let with =
             server.client_certificate.map(|file| format!(" with `{file}`")).unwrap_or_default();
         let urls = server.etcd_servers;
@@ -159,7 +159,7 @@ async fn hosts_to_adopt(
     live: &Observation,
     route: &Route,
     console: Console,
-) -> Result<Hosts, Vec<Finding>> {
+) -> Result<Sites, Vec<Finding>> {
     let endpoints = &Urls::default();
     let source =
         HostSource { login, wanted: None, route, endpoints, skips_unlisted: true, console };

@@ -16,7 +16,7 @@ use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Backup, Survey};
 use crate::evidence::recording::{Evidence, Recording};
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{self, Inspection, V2KeysReport};
 use crate::gather::remains::survey;
 use crate::plan::advice::make_with_advice;
@@ -71,11 +71,11 @@ fn gather(args: &Recover, wanted: &Wanted, console: Console) -> Result<Recording
     let about_backup =
         contents.as_ref().map(|contents| contents.warnings(settings.user.as_deref(), password));
     let lost = args.lost.iter().map(|name| name.as_str().into()).collect();
-    let named = Remains {
+    let named = RecoveryEvidence {
         survey: Survey { backup, lost, ..Survey::default() },
         accepts_foreign_backup: args.foreign_backup,
         backup: contents.map(|contents| contents.facts),
-        ..Remains::default()
+        ..RecoveryEvidence::default()
     };
     let mut by_hand = BTreeMap::new();
     for (name, path) in &args.disk {

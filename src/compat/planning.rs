@@ -10,7 +10,7 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::Survey;
 use crate::evidence::recording::Recording;
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{V2Keys, V2KeysReport};
 use crate::plan::diff::{self, Change, Requests};
 use crate::plan::document::Document;
@@ -55,7 +55,8 @@ pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
     // A `Survey` says nothing about v2 keys, so the file decides. etcd does not serve them by default.
     let v2_keys = vec![V2KeysReport { name: "etcd's default".to_owned(), keys: V2Keys::NotServed }];
     let mut seen = Recording::default();
-    seen.evidence.remains = Remains { survey: survey.clone(), v2_keys, ..Remains::default() };
+    seen.evidence.remains =
+        RecoveryEvidence { survey: survey.clone(), v2_keys, ..RecoveryEvidence::default() };
     let task = Task::Recover { in_place: false };
     in_format_2(make(
         topology,

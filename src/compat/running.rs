@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::apply::live::Access;
 use crate::apply::operator::Operator;
 use crate::apply::run::{self, Observed};
-use crate::apply::run_loop::{Environment, Readiness, run_plan};
+use crate::apply::run_loop::{AfterChores, Environment, run_plan};
 use crate::apply::session::{SessionFlags, run_session};
 use crate::apply::{Event, Look, Next, RunOptions};
 use crate::backend::keys::last_apply::{self, ApplyState};
@@ -54,8 +54,8 @@ impl<W: World> Environment for W {
         self.look().await.into()
     }
 
-    async fn get_ready(&mut self, action: &Action) -> Result<Readiness, Finding> {
-        Ok(if self.pause(action).await? { Readiness::ObserveAgain } else { Readiness::Ready })
+    async fn get_ready(&mut self, action: &Action) -> Result<AfterChores, Finding> {
+        Ok(if self.pause(action).await? { AfterChores::ObserveAgain } else { AfterChores::Ready })
     }
 
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>> {

@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const BRIEF_PAUSE: Duration = Duration::from_millis(20);
 
 /// A network that is this quick does not hold up every fifth answer by a [`PAUSE`].
-const SHORT_WAY: Duration = Duration::from_millis(2);
+const LOW_ROUND_TRIP: Duration = Duration::from_millis(2);
 
 /// A long pause delays only one ping, so two of this length are enough.
 const LONG_PAUSE: Duration = Duration::from_millis(500);
@@ -58,31 +58,31 @@ pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
         let late = other.pings.count_from(other.pings.shortest().unwrap_or_default() + leeway);
         other.pings.count() >= WITNESS_PINGS && !is_uneven(other) && late * 5 <= late_pings(process)
     };
-    // Only a leader sends heartbeats. If they show that its pauses are real, the like pauses of the others are too.
+    // If late heartbeats confirm the leader's pauses, trust similar pauses on the followers.
     let has_proven_pauses = |(other, speed): (&ExaminedMember, &Speed)| {
         speed.late_heartbeats.in_window() > 0 && other.process.as_ref().is_some_and(is_uneven)
     };
-    is_way_reliable(seen, process)
+    is_network_path_reliable(seen, process)
         || seen.speeds().any(has_proven_pauses)
         || seen.processes().any(|(_, other)| is_prompt(other))
 }
 
-fn is_way_reliable(seen: &Examination, process: &Process) -> bool {
+fn is_network_path_reliable(seen: &Examination, process: &Process) -> bool {
     let own = &seen.own_delays;
-    process.pings.shortest().is_some_and(|way| way < SHORT_WAY)
+    process.pings.shortest().is_some_and(|way| way < LOW_ROUND_TRIP)
         && own.count() >= WITNESS_PINGS
         && own.count_from(BRIEF_PAUSE) * 5 <= late_pings(process)
 }
 
 /// Whether a problem with the CPU is reported for this member.
-pub(super) fn is_short(seen: &Examination, member: &ExaminedMember) -> bool {
+pub(super) fn lacks_cpu(seen: &Examination, member: &ExaminedMember) -> bool {
     let is_busy = |process: &Process| uses_all_cores(process) || has_costly_logins(process);
     is_stalled(seen, member) || member.process.as_ref().is_some_and(is_busy)
 }
 
 /// Whether its answers are even enough to measure a link with.
 pub(super) fn is_steady(seen: &Examination, member: &ExaminedMember) -> bool {
-    !is_short(seen, member) && !member.process.as_ref().is_some_and(is_uneven)
+    !lacks_cpu(seen, member) && !member.process.as_ref().is_some_and(is_uneven)
 }
 
 /// `m1 uses 93 % of a core, and in each second handles 12 logins and 300 reads`

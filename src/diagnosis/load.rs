@@ -53,7 +53,7 @@ pub(crate) fn read_severity(seen: &Examination, member: &ExaminedMember) -> Opti
 fn has_cause(seen: &Examination, member: &ExaminedMember) -> bool {
     let impaired = seen.members.iter().filter(|member| {
         slow_disk::is_slow(seen, member)
-            || cpu::is_short(seen, member)
+            || cpu::lacks_cpu(seen, member)
             || slow_links::is_slow_to_leader(seen, member)
     });
     let impaired: Vec<_> = impaired.collect();

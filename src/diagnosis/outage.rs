@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostReport, Hosts, Owner, RunState, Seen, Site};
+use crate::evidence::hosts::{HostReport, Owner, RunState, Seen, Site, Sites};
 use crate::evidence::recording::Evidence;
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::Cause;
@@ -74,8 +74,8 @@ struct Outage<'a> {
 }
 
 impl HostEvidence {
-    pub(crate) fn sites(&self) -> Hosts {
-        Hosts(self.reports.iter().map(|report| report.site.clone()).collect())
+    pub(crate) fn sites(&self) -> Sites {
+        Sites(self.reports.iter().map(|report| report.site.clone()).collect())
     }
 
     pub(crate) fn verdict(&self, file: PlanInput<'_>) -> HostVerdict {

@@ -119,7 +119,7 @@ fn by_reads(
     };
     let of_leader = wait(leader).filter(|_| leader.leader)?;
     let extra = wait(follower)?.saturating_sub(of_leader);
-    // Among other clients' reads, even the quickest has waited for a part of the batch before its own.
+    // etcd batches reads, so under load even the fastest read includes a wait for the previous batch.
     let has_readers = follower.process.as_ref().is_some_and(|process| process.per_second.reads > 0);
     Some(if has_readers { extra * 2 / 3 } else { extra })
 }

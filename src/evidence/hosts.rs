@@ -54,7 +54,8 @@ pub(crate) fn unchecked(why: &Finding) -> Finding {
 
 /// Every location where a member runs or will run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub struct Hosts(pub(crate) Vec<Site>);
+#[schemars(rename = "Hosts")]
+pub struct Sites(pub(crate) Vec<Site>);
 
 /// The location of one member on a host. It belongs to a live member, to an entry of the topology file, or to
 /// both.
@@ -87,12 +88,12 @@ pub(crate) enum Seen {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct HostSection {
     /// What was seen when the plan was made.
-    pub(crate) sites: Hosts,
+    pub(crate) sites: Sites,
     /// The settings that `apply` writes, before it starts or restarts each of these members.
     pub(crate) settings: Vec<MemberChanges>,
 }
 
-impl Hosts {
+impl Sites {
     pub(crate) fn of_entry(&self, name: &Name) -> Option<&Site> {
         self.0.iter().find(|site| site.entry.as_ref() == Some(name))
     }

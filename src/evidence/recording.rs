@@ -17,12 +17,12 @@ use crate::evidence::comparison::Comparison;
 use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::Hosts;
+use crate::evidence::hosts::Sites;
 use crate::evidence::installs::Installs;
 use crate::evidence::intent::Intent;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::reboots::Reboots;
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::unread_keys::UnreadKeys;
 
 /// One look at a cluster.
@@ -73,7 +73,7 @@ pub struct Evidence {
     pub(crate) installs: Installs,
     /// What `--check-hosts` has seen on the hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub hosts: Option<Hosts>,
+    pub hosts: Option<Sites>,
     /// What an upgrade to the file's version depends on.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) features: Features,
@@ -85,7 +85,7 @@ pub struct Evidence {
     pub(crate) quotas_on_hosts: BTreeMap<Name, Size>,
     /// For a recovery: what is left of the lost cluster.
     #[serde(skip)]
-    pub remains: Remains,
+    pub remains: RecoveryEvidence,
     /// The URLs of new members at which something accepts connections.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) listening: Vec<Url>,

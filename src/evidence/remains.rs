@@ -14,7 +14,7 @@ use crate::evidence::v2::{StoredState, V2KeysReport};
 
 /// The survey of members and disks, with what the released [`Survey`] has no field for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Remains {
+pub struct RecoveryEvidence {
     /// The members that answer, the disks, the backup, and the members that the operator calls lost.
     pub survey: Survey,
     /// `--foreign-backup`.
@@ -44,7 +44,7 @@ pub struct BackupFacts {
     pub is_downgrading: bool,
 }
 
-impl Remains {
+impl RecoveryEvidence {
     /// Whether a downgrade is enabled in the data that a recovery would use.
     pub(crate) fn is_downgrading(&self) -> bool {
         if let Some(backup) = self.backup {

@@ -96,7 +96,7 @@ pub(crate) struct Gauge(pub Vec<u64>);
 /// The times of reads that etcdplan has sent to a member during the window.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Reads {
-    /// The member answers these alone, so they show the way from this machine.
+    /// These need no peer, so they measure the network path from this machine.
     pub serializable: Histogram,
     /// For these it asks the leader, and the leader asks a quorum.
     pub linearizable: Histogram,

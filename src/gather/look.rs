@@ -10,7 +10,7 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 
 /// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
 /// deployments tuned for slow disks.
-const ELECTION: Duration = Duration::from_secs(12);
+const LONGEST_ELECTION: Duration = Duration::from_secs(12);
 
 /// How long a member may take to start, and the others to connect to it.
 pub(crate) const START: Duration = Duration::from_secs(3);
@@ -88,7 +88,7 @@ pub(super) async fn look_until_settled(
             |member: &LiveMember| member.is_heard_of() || member.health == Health::Isolated;
         let is_starting = waited < START && (!has_quorum || live.members.iter().any(starts));
         let is_electing =
-            waited < ELECTION && live.disturbances.contains_key(&Disturbance::Election);
+            waited < LONGEST_ELECTION && live.disturbances.contains_key(&Disturbance::Election);
         if !is_starting && !is_electing && !is_counting(cluster, began) {
             // If the quorum is still missing after this long, the cause is not an election.
             if !has_quorum {
@@ -101,11 +101,11 @@ pub(super) async fn look_until_settled(
 }
 
 /// Whether an observation has failed only because no member answers.
-pub(crate) fn is_silence(why: &[Finding]) -> bool {
+pub(crate) fn is_no_answer(why: &[Finding]) -> bool {
     why.iter().all(|finding| finding.code == code::NO_ANSWER)
 }
 
 /// Each new leader begins the count of silence again, so the wait needs a limit.
 fn is_counting(cluster: &impl Etcd, began: Duration) -> bool {
-    cluster.awaits_silence() && cluster.now().saturating_sub(began) < ELECTION
+    cluster.awaits_silence() && cluster.now().saturating_sub(began) < LONGEST_ELECTION
 }

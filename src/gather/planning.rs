@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use crate::backend::{Etcd, Hosts};
+use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
 use crate::base::help::Remedy;
 use crate::base::json;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::recording::Recording;
-use crate::evidence::remains::Remains;
-use crate::gather::look::is_silence;
+use crate::evidence::remains::RecoveryEvidence;
+use crate::gather::look::is_no_answer;
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyFile};
 use crate::plan::advice::make_with_advice;
@@ -35,7 +35,7 @@ pub async fn plan_live(
     request: &Request,
     flags: EvidenceFlags,
     cluster: &impl Etcd,
-    hosts: &mut impl Hosts,
+    hosts: &mut impl HostOperations,
 ) -> Result<Document, Vec<Finding>> {
     let probes_hosts = topology.driver.capabilities().probes_hosts;
     let change = request.change();
@@ -45,11 +45,13 @@ pub async fn plan_live(
     }
     let file = TopologyFile { topology, hooks: &request.hooks, hosts: &*hosts };
     let mut seen = match gather::recording(Some(file), cluster).await {
-        Err(why) if change.is_some_and(|change| change.continues_bootstrap) && is_silence(&why) => {
+        Err(why)
+            if change.is_some_and(|change| change.continues_bootstrap) && is_no_answer(&why) =>
+        {
             let request = Request { task: Task::Bootstrap, allow_outage: false, ..request.clone() };
             return Ok(plan_bootstrap(topology, &request, cluster, hosts).await);
         }
-        Err(why) if matches!(request.task, Task::Destroy) && is_silence(&why) => {
+        Err(why) if matches!(request.task, Task::Destroy) && is_no_answer(&why) => {
             let disks = hosts.inspect_disks(topology).await;
             let mut seen = without_answer(cluster);
             seen.evidence.checks.extend(disks.unchecked(topology, "whose data is there"));
@@ -57,7 +59,7 @@ pub async fn plan_live(
             seen
         }
         Err(why)
-            if is_silence(&why)
+            if is_no_answer(&why)
                 && stopped_members::asked_for(request, &Observation::default()).is_some() =>
         {
             let mut seen = without_answer(cluster);
@@ -73,7 +75,7 @@ pub async fn plan_live(
             add_remains(&mut seen, topology, cluster, hosts).await?;
             seen
         }
-        Err(why) if is_silence(&why) && change.is_some() && topology.driver.reads_disks() => {
+        Err(why) if is_no_answer(&why) && change.is_some() && topology.driver.reads_disks() => {
             let help = "if its members are only stopped, start them first: `etcdplan apply -f FILE --restart all`";
             return Err(before_recovery(why, help));
         }
@@ -111,11 +113,12 @@ async fn add_remains(
     seen: &mut Recording,
     topology: &Topology,
     cluster: &impl Etcd,
-    hosts: &impl Hosts,
+    hosts: &impl HostOperations,
 ) -> Result<(), Vec<Finding>> {
     let warn = |unread| seen.evidence.checks.extend(unread);
     seen.evidence.remains =
-        Box::pin(survey(topology, Remains::default(), [].into(), cluster, hosts, warn)).await?;
+        Box::pin(survey(topology, RecoveryEvidence::default(), [].into(), cluster, hosts, warn))
+            .await?;
     Ok(())
 }
 
@@ -149,7 +152,7 @@ async fn plan_bootstrap(
     topology: &Topology,
     request: &Request,
     cluster: &impl Etcd,
-    hosts: &mut impl Hosts,
+    hosts: &mut impl HostOperations,
 ) -> Document {
     let mut seen = without_answer(cluster);
     let plan = make(topology, &seen, request);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::backend::{Etcd, Hosts};
+use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
@@ -15,7 +15,7 @@ use crate::cluster::survey::{DiskState, Survey};
 use crate::etcd::backup_source;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::recording::Recording;
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{START, look_until_settled, while_counting_traffic};
 use crate::plan::make::make;
@@ -27,12 +27,12 @@ use crate::topology::{MemberSpec, Topology};
 /// counts as unseen.
 pub async fn survey(
     topology: &Topology,
-    mut remains: Remains,
+    mut remains: RecoveryEvidence,
     by_hand: BTreeMap<Name, Option<Inspection>>,
     cluster: &impl Etcd,
-    hosts: &impl Hosts,
+    hosts: &impl HostOperations,
     on_failures: impl FnOnce(Vec<Finding>),
-) -> Result<Remains, Vec<Finding>> {
+) -> Result<RecoveryEvidence, Vec<Finding>> {
     let began = cluster.now();
     remains.survey.observed_at = cluster.date();
     let mut disks = while_counting_traffic(cluster, hosts.inspect_disks(topology)).await;
@@ -46,7 +46,7 @@ pub async fn survey(
 }
 
 /// Returns the highest revision on any disk.
-pub(crate) fn add_disks(remains: &mut Remains, disks: DiskInspections) -> Option<u64> {
+pub(crate) fn add_disks(remains: &mut RecoveryEvidence, disks: DiskInspections) -> Option<u64> {
     let revision = disks.inspections.values().flatten().filter_map(|found| found.revision).max();
     for (member, found) in disks.inspections {
         if let Some(found) = &found {
@@ -63,7 +63,7 @@ pub(crate) fn add_disks(remains: &mut Remains, disks: DiskInspections) -> Option
 /// Asks every member that a disk or the backup lists: it may have moved, or be missing from the file. Returns the
 /// revision of the cluster, if a member tells it.
 async fn add_members(
-    remains: &mut Remains,
+    remains: &mut RecoveryEvidence,
     topology: &Topology,
     cluster: &impl Etcd,
     began: Duration,
@@ -75,7 +75,7 @@ async fn add_members(
     let cluster = cluster.for_lost_cluster(&lost, &listed.collect())?;
     // If no disk has a member list, the plan explains how to inspect the disks.
     let is_unknown = lost.members.is_empty();
-    let is_silence = |why: &Finding| {
+    let is_no_answer = |why: &Finding| {
         why.severity == Severity::NotYet
             && why.code != code::NO_TUNNEL
             && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
@@ -85,7 +85,7 @@ async fn add_members(
     let live = match look_until_settled(&cluster, waited, &mut |_| {}).await {
         Ok(live) => live,
         // Continue only if no member answers. A member that rejects us may be alive.
-        Err(findings) if findings.iter().all(is_silence) => return Ok(None),
+        Err(findings) if findings.iter().all(is_no_answer) => return Ok(None),
         Err(findings) => return Err(findings),
     };
     remains.silence = cluster.silence();

@@ -14,7 +14,7 @@ use crate::cluster::survey::second_cluster;
 use crate::etcd::fault_of_key_pair;
 use crate::evidence::disks::HostStates;
 use crate::evidence::features::crosses;
-use crate::evidence::hosts::{Hosts, MemberChanges, Supervisor, variables};
+use crate::evidence::hosts::{MemberChanges, Sites, Supervisor, variables};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::secret_values::Secrets;
 use crate::evidence::v2::WITHOUT_V2;
@@ -109,7 +109,7 @@ impl Machines {
         findings.extend(check_key_pairs(plan, &jobs));
         if let HostDriver::Process(process) = &self.driver {
             let sites = process.examine(&plan.base).await.into_iter().map(|report| report.site);
-            findings.extend(set_aside::warnings(plan, &jobs, &Hosts(sites.collect())));
+            findings.extend(set_aside::warnings(plan, &jobs, &Sites(sites.collect())));
         }
         // The script that takes data away would find that out only after the member's removal.
         if let HostDriver::Process(_) = self.driver {

@@ -1,6 +1,6 @@
 //! The driver `manual`: the operator runs a script on the host for each job.
 //!
-//! No host is probed, so each script finds the member's unit and directories itself (`scripts/discover/`).
+//! No host is probed, so each script finds the member's unit and directories itself (`shell/discover/`).
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;

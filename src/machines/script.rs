@@ -1,4 +1,4 @@
-//! Builds one readable shell script for each job, from the files in `scripts/`.
+//! Builds one readable shell script for each job, from the files in `shell/`.
 //!
 //! A script does not rely on an earlier observation: it checks for itself that the data on the host belongs to
 //! this member. A script that the operator runs must also find the member's unit and directories. Over ssh, a

@@ -28,7 +28,7 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{HostReport, Hosts, MemberChanges};
+use crate::evidence::hosts::{HostReport, MemberChanges, Sites};
 use crate::machines::{HostDriver, Machines, Terminal};
 use crate::plan::host_settings::recorded::with_removals;
 use crate::plan::job::Job;
@@ -103,7 +103,7 @@ impl SshDriver {
     }
 
     /// Probes the hosts of all live members and all entries.
-    pub(super) async fn host_facts(&self, live: &Observation, given: &GivenSettings) -> Hosts {
+    pub(super) async fn host_facts(&self, live: &Observation, given: &GivenSettings) -> Sites {
         let topology = with_removals(self.topology.clone(), live, given);
         probe::gather(&self.client, &topology, live).await.hosts
     }
@@ -113,13 +113,13 @@ impl SshDriver {
         &mut self,
         topology: &Topology,
         live: &Observation,
-    ) -> &Hosts {
+    ) -> &Sites {
         self.gathered = probe::gather(&self.client, topology, live).await;
         &self.gathered.hosts
     }
 
     /// The facts that were last gathered.
-    pub(super) const fn last_facts(&self) -> &Hosts {
+    pub(super) const fn last_facts(&self) -> &Sites {
         &self.gathered.hosts
     }
 

@@ -66,7 +66,7 @@ impl Draft {
     }
 
     /// Sets the steps, and judges each against the cluster that precedes it.
-    pub(super) fn follow(
+    pub(super) fn set_steps(
         &mut self,
         purpose: Purpose,
         steps: Vec<Step>,

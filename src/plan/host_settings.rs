@@ -16,7 +16,7 @@ use crate::cluster::member::{Health, Role};
 use crate::cluster::op::Op;
 use crate::config::{Key, Mount, Syntax, Values};
 use crate::evidence::hosts::{
-    HostFacts, Hosts, SettingChange, Supervisor, image_version, variables,
+    HostFacts, SettingChange, Sites, Supervisor, image_version, variables,
 };
 use crate::evidence::secret_values;
 use crate::plan::job::Job;
@@ -108,7 +108,7 @@ impl StartSettings {
 
     /// A voter no longer needs the startup probe of a learner, which would hide a hanging start for a day. It gets the
     /// longest probe of its peers. No start depends on this, so a plan without it is not stale.
-    pub(crate) fn restore_startup_probe(&mut self, job: &Job, facts: &HostFacts, hosts: &Hosts) {
+    pub(crate) fn restore_startup_probe(&mut self, job: &Job, facts: &HostFacts, hosts: &Sites) {
         let failures = |facts: &HostFacts| startup_failures(&facts.settings()?);
         let votes =
             job.live.iter().any(|it| it.role == Role::Voter && it.health == Health::Healthy);

@@ -9,7 +9,7 @@ use crate::base::url::Scheme;
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Values};
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{Hosts, variables};
+use crate::evidence::hosts::{Sites, variables};
 use crate::plan::document::Document;
 use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
@@ -37,7 +37,7 @@ enum Protection {
 /// For a start with these settings, in a plan whose hosts were read.
 pub(super) fn on_hosts(
     plan: &Document,
-    hosts: &Hosts,
+    hosts: &Sites,
     job: &Job,
     values: &Values,
 ) -> Option<Finding> {

@@ -105,7 +105,7 @@ fn find_steps(
         }
     };
     cluster_identity::check_changes(draft, &request.task)?;
-    draft.follow(purpose, steps)?;
+    draft.set_steps(purpose, steps)?;
     draft.add(cluster_identity::warning(draft, &request.task));
     draft.add(warnings);
     draft.add(divergence::warning(draft));

@@ -33,7 +33,7 @@ pub(super) fn joins(
     let none = Restarts { drifted: &BTreeSet::new(), untried: &Installs::default() };
     let mut steps =
         change::propose(&mut draft, &cluster.into(), &ChangeRequest::default(), none)?.steps;
-    draft.follow(Purpose::Change, steps.clone())?;
+    draft.set_steps(Purpose::Change, steps.clone())?;
     let dependencies = steps.iter_mut().flat_map(|step| &mut step.depends_on);
     dependencies.for_each(|dependency| dependency.step += behind);
     Ok(steps)

@@ -25,8 +25,8 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
-    ControlPlane, DataState, Drift, HostFacts, HostSection, Hosts, MemberChanges, SettingChange,
-    Site, unchecked,
+    ControlPlane, DataState, Drift, HostFacts, HostSection, MemberChanges, SettingChange, Site,
+    Sites, unchecked,
 };
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
@@ -52,7 +52,7 @@ pub(crate) struct Review {
 }
 
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
-pub(super) fn add_to(draft: &mut Draft, sites: Hosts, review: Review, sync: &SettingsSync) {
+pub(super) fn add_to(draft: &mut Draft, sites: Sites, review: Review, sync: &SettingsSync) {
     let Review { mut findings, settings, .. } = review;
     // `--sync-settings` refuses a host that was not seen, so the warning about that host would repeat it.
     findings.retain(|found| sync.refusals.iter().all(|refusal| refusal.message != found.message));
@@ -63,7 +63,7 @@ pub(super) fn add_to(draft: &mut Draft, sites: Hosts, review: Review, sync: &Set
 }
 
 /// Reviews the remaining steps of a plan. If `approved` is set, exactly those settings must be sufficient.
-pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberChanges]>) -> Review {
+pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberChanges]>) -> Review {
     let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
     let findings = reviewer.of_new_cluster();
     if !findings.is_empty() {
@@ -120,7 +120,7 @@ pub(crate) fn review(plan: &Document, hosts: &Hosts, approved: Option<&[MemberCh
 }
 
 /// The findings of a review, for the simulation.
-pub fn review_findings(plan: &Document, hosts: &Hosts) -> Vec<Finding> {
+pub fn review_findings(plan: &Document, hosts: &Sites) -> Vec<Finding> {
     review(plan, hosts, None).findings
 }
 
@@ -135,7 +135,7 @@ impl Review {
     }
 }
 
-impl Hosts {
+impl Sites {
     /// Whether a new member would not fit beside what the job's host has now. It needs twice the room of a peer.
     pub(crate) fn lacks_room_for_new_member(&self, job: &Job) -> bool {
         let own = job.live.as_ref().map(|live| live.id);
@@ -156,7 +156,7 @@ impl Hosts {
 
 struct Reviewer<'a> {
     plan: &'a Document,
-    hosts: &'a Hosts,
+    hosts: &'a Sites,
     jobs: Vec<Job>,
 }
 

@@ -10,7 +10,7 @@ use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::recording::Evidence;
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
@@ -104,7 +104,7 @@ impl Document {
         })
     }
 
-    fn situation(&self, start: &Step, live: &Observation, remains: &Remains) -> Situation {
+    fn situation(&self, start: &Step, live: &Observation, remains: &RecoveryEvidence) -> Situation {
         let has_alarm = live.disturbances.contains_key(&Disturbance::NoSpace)
             || remains.databases.values().any(|database| database.has_alarm);
         let has_warned = self.findings.iter().any(|finding| finding.code == code::QUOTA_TOO_SMALL);
@@ -126,7 +126,12 @@ impl Document {
     }
 
     /// A member may be sent any voter's database. A learner's own may be larger, as it cannot be defragmented.
-    fn size_at(&self, start: &Step, live: &Observation, remains: &Remains) -> Option<Size> {
+    fn size_at(
+        &self,
+        start: &Step,
+        live: &Observation,
+        remains: &RecoveryEvidence,
+    ) -> Option<Size> {
         if self.awaits_backup(live) {
             return Some(remains.backup?.size);
         }

@@ -25,7 +25,7 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::op::Op;
 use crate::cluster::survey::second_cluster;
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::{Draft, Proposal};
@@ -48,7 +48,7 @@ pub(super) enum Means<'a> {
 /// Restarts the old cluster if enough of it is left, and restores a new one otherwise.
 pub(super) fn propose(
     draft: &mut Draft,
-    remains: &Remains,
+    remains: &RecoveryEvidence,
     means: Means<'_>,
 ) -> Result<Proposal, Vec<Finding>> {
     let (topology, may_roll_back) = (&draft.topology.clone(), draft.limits.allow_outage);

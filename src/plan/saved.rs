@@ -103,7 +103,7 @@ impl Document {
     /// Judges a saved plan by today's rules. `Ok` has the kinds of warning that the plan lacks.
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut today = Draft::reopen(self);
-        today.follow(self.purpose, self.steps.clone())?;
+        today.set_steps(self.purpose, self.steps.clone())?;
         today.warn(warnings::of_plan(&today, self.hosts.is_some()));
         let is_new = |found: &&Finding| self.findings.iter().all(|saved| saved.code != found.code);
         Ok(today.findings.iter().filter(is_new).cloned().collect())

@@ -167,10 +167,10 @@ impl Start<'_> {
     /// Whether an obstacle will still be there once a missing prerequisite is in place.
     fn is_independent(&self, obstacle: &Obstacle) -> bool {
         use Cause::{Certificates, FullDisk, Mount, Rights, UnwritableDisk};
-        let HostFacts { stored, is_taken, readiness, .. } = self.facts;
+        let HostFacts { stored, supervisor_runs_other_data, readiness, .. } = self.facts;
         let is_known = stored.as_ref().is_some_and(|stored| has_urls(&stored.values()));
         is_known
-            && !is_taken
+            && !supervisor_runs_other_data
             && !readiness.lacks_account
             && obstacle.is_certain()
             && [Certificates, FullDisk, Mount, Rights, UnwritableDisk].contains(&obstacle.cause)

@@ -21,7 +21,7 @@ pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
         if crosses(from, to, NEW_AUTHENTICATION) {
             findings.push(mixed_authentication(features.authentication));
         }
-        findings.extend(need_raft_snapshots(from, to).then(|| raft_snapshots(to)));
+        findings.extend(need_raft_snapshots(from, to).then(|| raft_snapshot_notice(to)));
     }
     findings.extend(removed_variables(plan, to));
     findings
@@ -73,7 +73,7 @@ fn mixed_authentication(is_enabled: Option<bool>) -> Finding {
     )
 }
 
-fn raft_snapshots(Version { major, minor, .. }: Version) -> Finding {
+fn raft_snapshot_notice(Version { major, minor, .. }: Version) -> Finding {
     Finding::warning(
         "W0370",
         "before the first start, each member is made to write a raft snapshot",

@@ -14,7 +14,7 @@ use crate::base::url::{Url, Urls};
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::observation::Observation;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{HostFacts, Hosts, Unpublished};
+use crate::evidence::hosts::{HostFacts, Sites, Unpublished};
 use crate::machines::Route;
 use crate::topology::{Connect, SshAccess};
 
@@ -38,7 +38,7 @@ pub(crate) fn topology_file(
     file.line("apiVersion: etcdplan/v1");
     file.cluster(live, name);
     file.connect(connect, &route.access);
-    let unseen = Hosts::default();
+    let unseen = Sites::default();
     let hosts = reached.map_or(&unseen, |reached| reached.hosts);
     let recorded = record.map(|record| RecordedSettings::new(record, live, hosts));
     let recorded = recorded.and_then(|it| it.map_err(|why| file.warnings.push(why)).ok());

@@ -15,7 +15,7 @@ use crate::diagnosis::outage::{HostVerdict, Incident};
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
-use crate::evidence::hosts::Hosts;
+use crate::evidence::hosts::Sites;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::Advisor;
@@ -132,7 +132,7 @@ impl Status {
     pub(crate) fn check_advice(
         &mut self,
         topology: &Topology,
-        hosts: Option<(Hosts, &mut HostVerdict)>,
+        hosts: Option<(Sites, &mut HostVerdict)>,
     ) {
         let (hosts, verdict) = hosts.unzip();
         let seen =
@@ -148,7 +148,7 @@ impl Status {
     }
 
     /// Adds what was seen on the members' hosts.
-    pub(crate) fn with_hosts(self, hosts: &Hosts) -> Self {
+    pub(crate) fn with_hosts(self, hosts: &Sites) -> Self {
         Self { hosts: HostStatus::all(&self.live, hosts), ..self }
     }
 

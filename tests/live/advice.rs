@@ -8,12 +8,12 @@ use support::{Network, PASSWORD, Program, Servers, Tls, advice};
 use tempfile::TempDir;
 
 /// A folder with a sandbox, which is shut down on drop.
-struct Desk {
+struct Workdir {
     folder: TempDir,
     variables: Vec<(&'static str, String)>,
 }
 
-impl Desk {
+impl Workdir {
     /// Runs a shell command and returns its output.
     fn run(&self, line: &str) -> String {
         let mut shell = Command::new("sh");
@@ -25,7 +25,7 @@ impl Desk {
     }
 }
 
-impl Drop for Desk {
+impl Drop for Workdir {
     fn drop(&mut self) {
         self.run("etcdplan sandbox down; etcdplan sandbox down --dir other");
     }
@@ -68,7 +68,7 @@ fn follow(stories: &str) {
         ("TLS", tls.client_url(1)),
         ("PKI", tls.file("").display().to_string()),
     ];
-    let desk = Desk { folder, variables };
+    let desk = Workdir { folder, variables };
     desk.run("etcdplan sandbox up --first-address $ADDRESS");
     assert!(fs::exists(desk.folder.path().join("sandbox/topology.yaml")).unwrap());
     advice::follow(stories, |line| desk.run(line.strip_prefix("$ ").unwrap()));

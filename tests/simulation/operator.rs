@@ -386,7 +386,7 @@ impl Life {
             flags.replace.clone_from(&change.members.replace);
         }
         let interrupts = scene.with(|state| state.interrupts.subscribe());
-        let mut desk = Desk {
+        let mut desk = Workstation {
             cluster,
             hosts,
             interrupts,
@@ -444,7 +444,7 @@ impl Life {
 }
 
 /// The operator's machine during a run.
-struct Desk<'a> {
+struct Workstation<'a> {
     cluster: Arc<Client>,
     hosts: Machines,
     interrupts: watch::Receiver<u32>,
@@ -452,7 +452,7 @@ struct Desk<'a> {
     finished: &'a mut BTreeSet<String>,
 }
 
-impl Backend for Desk<'_> {
+impl Backend for Workstation<'_> {
     type Etcd = Client;
     type Hosts = Machines;
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::{ELECTION, Run};
+use super::{Run, USUAL_ELECTION};
 use crate::apply::{Look, Next};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity};
@@ -26,7 +26,7 @@ impl Run<'_> {
         findings.sort_by_key(|finding| Reverse(finding.severity));
         if let Some(worst) = findings.first_mut() {
             worst.details.extend_from_slice(&look.evidence);
-            if self.may_pass(worst) {
+            if self.is_retryable(worst) {
                 let pause = (self.turn.waited / 20).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
                 return Next::Wait(pause, findings);
             }
@@ -80,14 +80,14 @@ impl Run<'_> {
         self.options.timeout.is_some_and(|timeout| self.taken >= timeout)
     }
 
-    fn may_pass(&mut self, finding: &Finding) -> bool {
+    fn is_retryable(&mut self, finding: &Finding) -> bool {
         let lasted = self.lasts(finding.into());
         match finding.severity {
             Severity::Error => false,
             Severity::NotYet | Severity::Warning if !self.is_cleaning_up() => {
                 self.turn.waited < self.options.step_timeout && !self.is_out_of_time()
             }
-            Severity::Refusal | Severity::NotYet | Severity::Warning => lasted < ELECTION,
+            Severity::Refusal | Severity::NotYet | Severity::Warning => lasted < USUAL_ELECTION,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a run does for Kubernetes' API servers. `around_each_step.rs` says when.
+//! What a run does for Kubernetes' API servers. `chores.rs` says when.
 //!
 //! A recovery stops and starts them. Only their hosts record that, so a run that continues repeats both, which is safe.
 //! Any other plan takes no member down while an API server that was ready is not. Its intent records which ones were.
@@ -12,7 +12,7 @@ use crate::apply::operator::Operator;
 use crate::apply::run::out_of_time;
 use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Hosts as _};
+use crate::backend::{Backend, HostOperations as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::action::Action;
@@ -75,7 +75,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.history.has_acted = true;
         let all: Vec<_> = self.plan.paused_api_servers().collect();
         for paused in &all {
-            self.tell(format!("stopping the API server on `{}`", paused.host))?;
+            self.show_and_journal(format!("stopping the API server on `{}`", paused.host))?;
             // A stop whose answer is lost may have worked.
             self.chores.api_servers.note(*paused, true);
         }
@@ -85,7 +85,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         for (paused, result) in all.iter().zip(results) {
             let Err(why) = result else { continue };
             let message = format!("the API server on `{}` was not stopped", paused.host);
-            self.tell(format!("{message}, and the recovery goes on"))?;
+            self.show_and_journal(format!("{message}, and the recovery goes on"))?;
             let warning =
                 Finding::warning("W0572", message).detail(why.message).details(why.details);
             let help = "if it still runs, it serves outdated objects; restart it there: `sudo pkill kube-apiserver`";
@@ -106,7 +106,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Ok(true) => {
                 self.history.has_acted = true;
                 self.chores.api_servers.note(paused, false);
-                self.tell(format!("started the API server on `{host}`"))?;
+                self.show_and_journal(format!("started the API server on `{host}`"))?;
             }
             // It runs already, or the operator has moved its manifest elsewhere.
             Ok(false) => {
@@ -184,11 +184,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             late.retain(|host| Some(host.as_str()) != except);
             let waited = self.now().saturating_sub(began);
             for host in late.difference(&awaited) {
-                self.say(format!("waiting for the API server on `{host}` to be ready"));
+                self.show(format!("waiting for the API server on `{host}` to be ready"));
             }
             for host in &(&awaited - &late) & &self.chores.api_servers.were_ready {
                 let time = TimeSpan::rounded(waited);
-                self.say(format!("the API server on `{host}` is ready after {time}"));
+                self.show(format!("the API server on `{host}` is ready after {time}"));
             }
             let Some(host) = late.first() else { return Ok(()) };
             if *self.limits.interrupts.borrow() > 0 {
@@ -229,7 +229,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 } else {
                     "it was not ready before"
                 };
-                self.say(format!("not waiting for the API server on `{host}`: {why}"));
+                self.show(format!("not waiting for the API server on `{host}`: {why}"));
             }
         }
         late

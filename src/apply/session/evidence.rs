@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Clock as _, Etcd as _, Hosts as _};
+use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Role};
@@ -142,7 +142,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return self.keep_comparison(before);
         }
         for why in now.unchecked.iter().filter(|why| !before.unchecked.contains(why)) {
-            self.say(format!("the members' data was not compared in full: {}", why.as_str()));
+            self.show(format!("the members' data was not compared in full: {}", why.as_str()));
         }
         self.keep_comparison(now);
     }

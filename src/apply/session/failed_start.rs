@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::apply::operator::Operator;
 use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Etcd as _, Hosts as _};
+use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;

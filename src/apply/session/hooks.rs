@@ -1,4 +1,4 @@
-//! How a run calls the hooks. `around_each_step.rs` says when each is due.
+//! How a run calls the hooks. `chores.rs` says when each is due.
 //!
 //! A member is recorded as out of service in the cluster before anything is done to it, and until `afterStart` has
 //! succeeded. So a run that is killed leaves that hook to the next one.
@@ -9,7 +9,7 @@ use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::backend::keys::out_of_service;
-use crate::backend::{Backend, Etcd as _, Hosts as _, JournalLine};
+use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::member::MemberId;
@@ -113,7 +113,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let Err(why) = out_of_service::write(&*self.etcd, member.id).await else { return Ok(()) };
         Box::pin(self.confirm_lock()).await?;
         out_of_service::defer(&*self.etcd, &self.progress.seen, member.id)?;
-        self.tell(format!(
+        self.show_and_journal(format!(
             "only this machine has recorded that `afterStart` is due for {member}: {why}"
         ))
     }

@@ -7,7 +7,7 @@ use crate::apply::operator::Operator;
 use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
 use crate::apply::session::failed_start::LastStarted;
-use crate::backend::{Backend, Hosts as _};
+use crate::backend::{Backend, HostOperations as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
@@ -28,7 +28,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let (Op::Wipe { at }, Some(live)) = (action.op(), &job.live)
             && let Some(why) = self.reason_to_keep_data(live.id)
         {
-            self.tell(format!("{live} {why}"))?;
+            self.show_and_journal(format!("{live} {why}"))?;
             job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
         }
         self.record_outage(action).await?;
@@ -54,7 +54,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Ok(());
         }
         if is_shown {
-            self.say(format!(
+            self.show(format!(
                 "there is no terminal to confirm this, so the next new process of {} counts as the restart",
                 action.member
             ));

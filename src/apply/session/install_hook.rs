@@ -12,7 +12,7 @@ use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::backend::keys::installs;
-use crate::backend::{Backend, Hosts as _};
+use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::member::Name;

@@ -221,7 +221,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         )
         .await?;
         if written == Written::Deferred && !mem::replace(&mut self.record.was_deferred, true) {
-            self.say("until the alarm is gone, only this machine has the record of this apply");
+            self.show("until the alarm is gone, only this machine has the record of this apply");
         }
         self.record.settings.stored = self.record.settings.current.clone();
         Ok(())
@@ -229,6 +229,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     fn say_unrecorded(&mut self, what: &str, why: &Finding) {
         let why = why.details.first().unwrap_or(&why.message).as_str();
-        self.say(format!("the cluster did not record {what}: {why}"));
+        self.show(format!("the cluster did not record {what}: {why}"));
     }
 }

@@ -2,11 +2,11 @@
 
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Etcd as _, Hosts as _};
+use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::op::Op;
-use crate::gather::look::is_silence;
+use crate::gather::look::is_no_answer;
 use crate::machines::CopyProgress;
 use crate::plan::job::Job;
 use crate::plan::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
@@ -17,7 +17,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
         let moved = self.backend.hosts().move_data(job, &mut on_progress).await?;
         // The data has moved even if the journal cannot be written. The next entry then reports that failure.
-        let _ = self.tell(moved);
+        let _ = self.show_and_journal(moved);
         Ok(())
     }
 
@@ -33,7 +33,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// If an earlier run has stopped the only voter, this run begins with the last observation of that run.
     pub(super) async fn read_outage(&mut self) -> Result<(), Finding> {
         if !moves_only_voter(self.plan)
-            || !self.etcd.look().await.is_err_and(|why| is_silence(&why))
+            || !self.etcd.look().await.is_err_and(|why| is_no_answer(&why))
         {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run::out_of_time;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Etcd as _, Hosts as _, JournalLine};
+use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
@@ -55,16 +55,16 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let copied = self.backend.hosts().copy_ahead(&job, &mut on_progress).await;
         let aftermath =
             format!("{member} still runs on its old host, and the next run continues the copy");
-        self.tell(copied.map_err(|failed| failed.detail(aftermath))?)
+        self.show_and_journal(copied.map_err(|failed| failed.detail(aftermath))?)
     }
 
     async fn force_snapshots(&mut self, members: &[LiveMember]) -> Result<(), Finding> {
         let names = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        self.tell(format!(
+        self.show_and_journal(format!(
             "appending empty log entries until there is a raft snapshot on {names}"
         ))?;
         let entries = self.etcd.cause_raft_snapshots(members).await?;
-        self.say(format!("appended {entries} entries"));
+        self.show(format!("appended {entries} entries"));
         Ok(())
     }
 

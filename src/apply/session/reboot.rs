@@ -15,7 +15,7 @@ use crate::apply::operator::Operator;
 use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
 use crate::apply::session::failed_start::LastStarted;
-use crate::backend::{Backend, Hosts as _};
+use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::action::Action;
@@ -68,12 +68,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Observes the cluster, and holds the run up while a host is rebooting or a member of the record is not healthy.
     pub(super) async fn see_past_reboots(&mut self) -> Result<ClusterModel, Vec<Finding>> {
-        let mut cluster = self.see().await?;
+        let mut cluster = self.observe_with_lock().await?;
         for member in self.recorded_members() {
             if Box::pin(self.has_just_booted(&member)).await? {
                 self.note_boot(member.id);
                 // Only an observation after the boot shows the member that has come back.
-                cluster = self.see().await?;
+                cluster = self.observe_with_lock().await?;
             }
         }
         for member in self.recorded_members() {
@@ -125,7 +125,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if self.plan.reboots_by_hand() {
             self.reboot_by_hand(&job).await?;
         } else {
-            self.tell(format!("rebooting `{}`", job.place().host))?;
+            self.show_and_journal(format!("rebooting `{}`", job.place().host))?;
             let say = &mut |line: Text| self.operator.show(Event::Output(&line));
             let (hosts, limit) = (self.backend.hosts(), self.limits.step_timeout);
             if let Err(failed) = hosts.reboot(self.plan, &job, boot.as_ref(), limit, say).await {
@@ -195,7 +195,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             }
         };
         if has_booted {
-            self.tell(format!("the host of {member} is back"))?;
+            self.show_and_journal(format!("the host of {member} is back"))?;
         }
         if is_accepted && !has_booted { Err(not_down) } else { Ok(has_booted) }
     }
@@ -249,7 +249,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if self.operator.confirm().await {
             return Ok(());
         }
-        self.tell(format!("the next new process of {} counts as the reboot", job.member))
+        self.show_and_journal(format!(
+            "the next new process of {} counts as the reboot",
+            job.member
+        ))
     }
 
     /// Whether the host no longer shows the boot that a request is to end.

@@ -9,7 +9,7 @@ use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Etcd as _, Hosts as _};
+use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Url;
@@ -44,7 +44,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Ok(());
         }
         self.confirm_lock().await?;
-        self.tell(format!("restarting {}: etcd has stalled after its snapshot", start.member))?;
+        self.show_and_journal(format!(
+            "restarting {}: etcd has stalled after its snapshot",
+            start.member
+        ))?;
         let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
         self.backend.hosts().perform(&start.restart(), &self.progress.seen, &mut on_line).await
     }

@@ -77,7 +77,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     pub(super) async fn wait_for_end_of_downgrade(&mut self, to: Version) {
         if !self.etcd.wait_for_end_of_downgrade(to).await {
-            self.say("the downgrade is still enabled: the leader ends it once every member runs the older etcd");
+            self.show("the downgrade is still enabled: the leader ends it once every member runs the older etcd");
         }
     }
 
@@ -87,6 +87,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let Some((size, in_use)) = self.etcd.database_sizes(member).await else {
             return Ok(());
         };
-        self.tell(format!("the database of {member} now has {size}, with {in_use} in use"))
+        self.show_and_journal(format!(
+            "the database of {member} now has {size}, with {in_use} in use"
+        ))
     }
 }

@@ -178,7 +178,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             LockAttempt::BlockedByAlarm(warning) => {
                 let local =
                     self.etcd.lock_locally(self.progress.seen.cluster_id).map_err(no_lock)?;
-                self.say(warning.message);
+                self.show(warning.message);
                 // The raft index tells an older plan from this run's record. Taking the lock would have advanced it.
                 self.etcd.append_entry().await;
                 RunLock::Local { _until_dropped: local }

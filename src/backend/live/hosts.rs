@@ -1,9 +1,9 @@
-//! [`Hosts`] through a real driver.
+//! [`HostOperations`] through a real driver.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::backend::{Hosts, OnCopy, Say};
+use crate::backend::{HostOperations, OnCopy, Say};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
@@ -20,8 +20,8 @@ use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
-impl Hosts for Machines {
-    async fn facts(&self, live: &Observation, given: &GivenSettings) -> Option<hosts::Hosts> {
+impl HostOperations for Machines {
+    async fn facts(&self, live: &Observation, given: &GivenSettings) -> Option<hosts::Sites> {
         self.host_facts(live, given).await
     }
 

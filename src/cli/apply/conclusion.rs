@@ -56,7 +56,7 @@ pub(super) fn conclude(
     console.report(&ending.aftermath.warnings);
     print_outcome(plan, outcome, ending.has_acted, console)?;
     warn_of_the_lost(plan, console);
-    name_new_cluster(plan, args, console);
+    print_new_cluster_id(plan, args, console);
     Ok(())
 }
 
@@ -179,7 +179,7 @@ fn name_data_left(plan: &Document, machines: &Machines, console: Console) {
 }
 
 /// Prints the id of a new cluster, which the file does not contain yet.
-pub(super) fn name_new_cluster(plan: &Document, args: &Apply, console: Console) {
+pub(super) fn print_new_cluster_id(plan: &Document, args: &Apply, console: Console) {
     let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
     if let Some(id) = plan.new_cluster().or(is_unnamed.then_some(plan.base.cluster_id)) {
         console

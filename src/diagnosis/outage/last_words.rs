@@ -19,7 +19,7 @@ const QUOTED_MESSAGES: usize = 4;
 const REPEATED: usize = 3;
 
 /// As in "`etcd.service` failed 4 min ago: invalid value". If the cause is unknown, earlier errors follow.
-pub(super) fn last_words(facts: &HostFacts, last: &LastStart, cause: Cause) -> Vec<String> {
+pub(super) fn describe_last_exit(facts: &HostFacts, last: &LastStart, cause: Cause) -> Vec<String> {
     let LastStart { state, seconds, log, .. } = last;
     let named = cause_in(log).filter(|(logged, _)| *logged == cause || log.is_fatal);
     let message = named.map(|(_, message)| message).or_else(|| {
@@ -59,8 +59,8 @@ pub(super) fn last_words(facts: &HostFacts, last: &LastStart, cause: Cause) -> V
 }
 
 impl Place<'_> {
-    pub(super) fn last_words(&self, cause: Cause) -> Vec<Text> {
-        let lines = self.seen.map(|(facts, last)| last_words(facts, last, cause));
+    pub(super) fn describe_last_exit(&self, cause: Cause) -> Vec<Text> {
+        let lines = self.seen.map(|(facts, last)| describe_last_exit(facts, last, cause));
         lines.iter().flatten().map(|line| self.at_host(line)).collect()
     }
 }

@@ -1,7 +1,7 @@
 //! Why one member does not serve. The facts of its host come first. Its log confirms them, or is quoted.
 
 use super::Fault;
-use super::last_words::last_words;
+use super::last_words::describe_last_exit;
 use super::log_patterns::cause_in;
 use crate::base::finding::{Finding, code};
 use crate::base::help::Remedy;
@@ -36,13 +36,13 @@ pub(crate) struct MemberOnHost<'a> {
 
 impl MemberOnHost<'_> {
     pub(crate) fn fault(&self) -> Fault {
-        if let Some(fault) = self.of_stray_process() {
+        if let Some(fault) = self.stray_process_fault() {
             return fault;
         }
         let runs = !self.last_start.state.has_ended();
-        let by_facts = if runs { self.of_process() } else { self.of_start() };
+        let by_facts = if runs { self.process_fault() } else { self.start_fault() };
         let mut fault = by_facts.unwrap_or_else(|| self.with_other_version(self.by_last_start()));
-        let last_words = last_words(self.facts, self.last_start, fault.cause);
+        let last_words = describe_last_exit(self.facts, self.last_start, fault.cause);
         fault.evidence.extend(last_words.iter().map(|line| self.at_host(line)));
         Fault { runs, ..fault }
     }
@@ -53,7 +53,7 @@ impl MemberOnHost<'_> {
 
     /// Somebody has started etcd by hand, without the member's settings or as another user. Its lock on the database
     /// makes each start by the supervisor fail as if the data were damaged.
-    fn of_stray_process(&self) -> Option<Fault> {
+    fn stray_process_fault(&self) -> Option<Fault> {
         let supervisor = self.facts.supervisor.name().filter(|_| self.facts.stored.is_some())?;
         let pid = self.facts.process.as_ref().filter(|process| !process.is_supervised)?.pid;
         // With the member's settings, it may only be waiting for a quorum.
@@ -68,7 +68,8 @@ impl MemberOnHost<'_> {
         );
         let fault = Fault::new(Cause::RunByHand, vec![self.at_host(&evidence)])
             .repaired_by(format!("stop the process on that host: `sudo kill {pid}`"));
-        let mut facts = HostFacts { process: None, is_taken: false, ..self.facts.clone() };
+        let mut facts =
+            HostFacts { process: None, supervisor_runs_other_data: false, ..self.facts.clone() };
         facts.readiness.listeners.retain(|listener| listener.pid != Some(pid));
         let (job, peers) = (self.job.clone(), self.peers.clone());
         let left = MemberOnHost { facts: &facts, job, peers, ..*self }.certain_obstacles();
@@ -131,8 +132,8 @@ impl MemberOnHost<'_> {
     }
 
     /// What keeps a member that is down from starting.
-    fn of_start(&self) -> Option<Fault> {
-        if let Some(fault) = self.of_manifest() {
+    fn start_fault(&self) -> Option<Fault> {
+        if let Some(fault) = self.manifest_fault() {
             return Some(fault);
         }
         let logged = cause_in(&self.last_start.log).map(|(cause, _)| cause);
@@ -169,7 +170,7 @@ impl MemberOnHost<'_> {
     }
 
     /// Moving its manifest away is the usual way to stop a static pod.
-    fn of_manifest(&self) -> Option<Fault> {
+    fn manifest_fault(&self) -> Option<Fault> {
         let Supervisor::Kubelet(Kubelet { manifest, state, .. }) = &self.facts.supervisor else {
             return None;
         };
@@ -221,7 +222,7 @@ impl MemberOnHost<'_> {
     }
 
     /// What keeps a process from serving.
-    fn of_process(&self) -> Option<Fault> {
+    fn process_fault(&self) -> Option<Fault> {
         let thaw =
             match (self.last_start.state, &self.facts.process, self.facts.supervisor.container()) {
                 (RunState::Suspended, Some(process), _) => {
@@ -249,12 +250,12 @@ impl MemberOnHost<'_> {
             return with(Cause::Settings);
         }
         let fault = self
-            .of_schemes()
+            .scheme_fault()
             .or_else(|| with(Cause::Certificates))
             .or_else(|| with(Cause::Names))
             .or_else(|| with(Cause::Network))
-            .or_else(|| self.of_listeners())
-            .or_else(|| self.of_open_files())
+            .or_else(|| self.listener_fault())
+            .or_else(|| self.open_files_fault())
             .or_else(|| with(Cause::FullDisk))
             .or_else(|| with(Cause::UnwritableDisk))?;
         // A restart would meet these too.
@@ -262,7 +263,7 @@ impl MemberOnHost<'_> {
         Some(found.into_iter().filter(is_other).fold(fault, Fault::and))
     }
 
-    fn of_open_files(&self) -> Option<Fault> {
+    fn open_files_fault(&self) -> Option<Fault> {
         let OpenFiles { open, limit } = self.last_start.open_files?;
         let evidence =
             format!("etcd has {open} of {limit} files open, and takes no new connection");
@@ -271,7 +272,7 @@ impl MemberOnHost<'_> {
     }
 
     /// The port is open, but one side speaks TLS and the other does not.
-    fn of_schemes(&self) -> Option<Fault> {
+    fn scheme_fault(&self) -> Option<Fault> {
         let (values, member) = (self.facts.running()?, self.job.live.as_ref()?);
         for (advertised, setting) in [
             (&member.peer_urls, "ETCD_LISTEN_PEER_URLS"),
@@ -296,7 +297,7 @@ impl MemberOnHost<'_> {
     }
 
     /// The checks of a start expect that connections to the member are refused.
-    fn of_listeners(&self) -> Option<Fault> {
+    fn listener_fault(&self) -> Option<Fault> {
         let (facts, member) = (self.facts, self.job.live.as_ref()?);
         let own = || facts.readiness.listeners.iter().filter(|listener| facts.is_own(listener));
         if facts.process.is_none() || own().next().is_none() {

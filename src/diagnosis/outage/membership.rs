@@ -37,7 +37,7 @@ impl Outage<'_> {
             fault.evidence.extend(wrong);
         }
         if !fault.has_foreign_data() && last.state == RunState::Failed {
-            fault.evidence.extend(place.last_words(if is_explained {
+            fault.evidence.extend(place.describe_last_exit(if is_explained {
                 fault.cause
             } else {
                 Cause::Unknown

@@ -10,7 +10,7 @@ use crate::base::json::FORMAT_VERSION;
 use crate::base::text::Text;
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::evidence::hosts::{DataState, HostFacts, Hosts, Seen, Site, Unpublished};
+use crate::evidence::hosts::{DataState, HostFacts, Seen, Site, Sites, Unpublished};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::{Advisor, assumed_remains};
 use crate::plan::diff::pair::fits;
@@ -21,7 +21,7 @@ use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology};
 pub(super) struct Prospect {
     topology: Topology,
     pub live: Observation,
-    hosts: Hosts,
+    hosts: Sites,
     evidence: Evidence,
     /// The entries whose data keeps etcd from starting.
     damaged: Vec<Name>,
@@ -52,7 +52,7 @@ impl Prospect {
         let mut prospect = Self {
             topology,
             live: Observation { members: outage.members.clone(), ..live },
-            hosts: Hosts(outage.places.iter().map(site).collect()),
+            hosts: Sites(outage.places.iter().map(site).collect()),
             // All other evidence is about the members that answer.
             evidence: outage.live.map(|_| outage.file.evidence.clone()).unwrap_or_default(),
             damaged: Vec::new(),
@@ -221,7 +221,7 @@ impl Prospect {
         if is_stopped {
             let before = facts.clone();
             facts.readiness.listeners.retain(|listener| !before.is_own(listener));
-            (facts.process, facts.is_taken) = (None, false);
+            (facts.process, facts.supervisor_runs_other_data) = (None, false);
         }
         if fault.has_foreign_data() {
             if fault.needs_rename {

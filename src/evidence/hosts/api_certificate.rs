@@ -4,9 +4,9 @@ use crate::base::amount::date;
 use crate::base::finding::Finding;
 use crate::base::help::Remedy;
 use crate::evidence::certificates::{Validity, WARNING_DAYS};
-use crate::evidence::hosts::{Certificate, FileState, HostFacts, Hosts};
+use crate::evidence::hosts::{Certificate, FileState, HostFacts, Sites};
 
-impl Hosts {
+impl Sites {
     /// One finding for the certificates that do not work, and one for those that expire soon.
     pub(crate) fn api_certificates(&self) -> impl Iterator<Item = Finding> + use<> {
         let mut broken =

@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::base::json::is_default;
 use crate::base::url::Urls;
 use crate::cluster::member::Name;
-use crate::evidence::hosts::{Hosts, ManifestState, Site};
+use crate::evidence::hosts::{ManifestState, Site, Sites};
 
 /// An API server that stores its objects in the member on its host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -75,7 +75,7 @@ impl Site {
     }
 }
 
-impl Hosts {
+impl Sites {
     /// The API server of each host that has one.
     pub(crate) fn api_servers(&self) -> BTreeMap<String, ApiServer> {
         let found = |site: &Site| Some((site.host.clone(), site.api_server()?.clone()));

@@ -47,9 +47,9 @@ pub(crate) struct ListedMount {
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum AtBoot {
-    /// It mounts the disk, as far as the host shows.
+    /// The next boot mounts the disk, as far as the host shows.
     Mounts,
-    /// It mounts another disk than the one that is there now.
+    /// The next boot mounts another disk than the one that is there now.
     Other,
     /// The host has no such disk.
     Missing,

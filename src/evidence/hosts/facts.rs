@@ -24,8 +24,8 @@ pub(crate) struct HostFacts {
     pub machine: HostIdentity,
     pub supervisor: Supervisor,
     /// Whether the supervisor runs etcd on a different data directory.
-    #[serde(skip_serializing_if = "is_default")]
-    pub is_taken: bool,
+    #[serde(rename = "isTaken", skip_serializing_if = "is_default")]
+    pub supervisor_runs_other_data: bool,
     /// Whether the stored settings name a different directory that contains data.
     #[serde(skip_serializing_if = "is_default")]
     pub has_other_data: bool,
@@ -59,8 +59,8 @@ pub(crate) struct HostFacts {
     #[serde(skip_serializing_if = "is_default")]
     pub other_starters: Vec<Starter>,
     /// The reason to suspect that something unknown may start etcd on this data.
-    #[serde(skip_serializing_if = "is_default")]
-    pub doubt: Option<String>,
+    #[serde(rename = "doubt", skip_serializing_if = "is_default")]
+    pub unknown_starter_hint: Option<String>,
     /// The settings for a member that has no peer to inherit from.
     #[serde(skip_serializing_if = "is_default")]
     pub defaults: Values,
@@ -279,8 +279,9 @@ impl HostFacts {
         if is_same_data {
             self.process = None;
         }
-        if self.supervisor.name() == target.supervisor.name() && !target.is_taken {
-            self.is_taken = false;
+        if self.supervisor.name() == target.supervisor.name() && !target.supervisor_runs_other_data
+        {
+            self.supervisor_runs_other_data = false;
             if let Supervisor::Kubelet(kubelet) = &mut self.supervisor {
                 kubelet.copies.clear();
             }

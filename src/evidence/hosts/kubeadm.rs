@@ -6,7 +6,7 @@ use std::mem::take;
 use crate::base::finding::Finding;
 use crate::base::help::{Help, Part, Remedy, THEN};
 use crate::base::text::Text;
-use crate::evidence::hosts::{HostFacts, Hosts, Supervisor};
+use crate::evidence::hosts::{HostFacts, Sites, Supervisor};
 
 const API_CLIENT: &str = "apiserver-etcd-client";
 const HEALTH_CLIENT: &str = "etcd-healthcheck-client";
@@ -38,7 +38,7 @@ impl HostFacts {
     }
 }
 
-impl Hosts {
+impl Sites {
     /// Most findings are made without the hosts, so their helps assume a unit and an unknown CA.
     pub(crate) fn adapt_help<'f>(&self, findings: impl IntoIterator<Item = &'f mut Finding>) {
         let Some(manifest) = self.0.iter().find_map(|it| it.facts().ok()?.manifest()) else {

@@ -7,7 +7,7 @@ use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::{ClusterId, MemberId, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::{Key, Values};
-use crate::evidence::hosts::{Hosts, Owner};
+use crate::evidence::hosts::{Owner, Sites};
 
 /// What one host knows about the members.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,7 @@ impl StoredMembers {
     }
 }
 
-impl Hosts {
+impl Sites {
     /// The members that a sign of a split leads to, besides the `known` ones: those that a database lists apart from
     /// them, and those that a member with `force-new-cluster` has begun with.
     pub(crate) fn members_beyond(&self, known: &[LiveMember]) -> Vec<LiveMember> {

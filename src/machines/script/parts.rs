@@ -1,7 +1,7 @@
-//! Which files of `scripts/` make up each script.
+//! Which files of `shell/` make up each script.
 //!
 //! A script is one main part and the files with the functions that it calls. The files are copied verbatim, so a
-//! change of a comment in `scripts/` changes what operators see.
+//! change of a comment in `shell/` changes what operators see.
 //!
 //! The variable `SUPERVISOR` is `unit`, `pod` or `container`, and chooses the functions that start and stop etcd.
 //!
@@ -13,10 +13,10 @@ use crate::machines::script::host::{Host, Runner};
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
-/// A file of `scripts/`.
+/// A file of `shell/`.
 macro_rules! file {
     ($name:literal) => {
-        include_str!(concat!("../scripts/", $name, ".sh"))
+        include_str!(concat!("../shell/", $name, ".sh"))
     };
 }
 

@@ -39,7 +39,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostFacts, HostReport, Hosts};
+use crate::evidence::hosts::{HostFacts, HostReport, Sites};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::storage::add_histories;
@@ -61,7 +61,7 @@ pub(super) use target::Target;
 /// The result of probing all hosts.
 #[derive(Clone, Default)]
 pub(super) struct Gathered {
-    pub hosts: Hosts,
+    pub hosts: Sites,
     /// The manifest or compose file for each entry whose host has none.
     pub templates: BTreeMap<Name, Template>,
 }
@@ -77,7 +77,7 @@ pub(super) struct Probed<'a> {
 /// Probes the hosts of all live members and all entries. `topology` must have its secrets revealed.
 pub(super) async fn gather(ssh: &SshClient, topology: &Topology, live: &Observation) -> Gathered {
     let (reports, templates) = probe_all(ssh, topology, live, false).await;
-    Gathered { hosts: Hosts(reports.into_iter().map(|report| report.site).collect()), templates }
+    Gathered { hosts: Sites(reports.into_iter().map(|report| report.site).collect()), templates }
 }
 
 /// The same with the last start of each member.
@@ -105,7 +105,7 @@ async fn probe_all(
         topology,
         live,
         tries_clients: reads_last_starts,
-        hosts: Hosts::default(),
+        hosts: Sites::default(),
         inheritable: BTreeMap::new(),
     };
     for (targets, inventory) in targets.values().zip(&inventories) {
@@ -212,7 +212,7 @@ struct FirstRound<'a> {
     live: &'a Observation,
     /// Whether each host also connects to the client ports of the others.
     tries_clients: bool,
-    hosts: Hosts,
+    hosts: Sites,
     /// The file of each pod and compose service, by host and supervisor.
     inheritable: BTreeMap<(String, String), Template>,
 }

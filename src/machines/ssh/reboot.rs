@@ -2,7 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::Hosts;
+use crate::evidence::hosts::Sites;
 use crate::evidence::reboots::BootId;
 use crate::machines::script::{Host, Script};
 use crate::machines::ssh::{SshDriver, probe};
@@ -10,7 +10,7 @@ use crate::plan::job::Job;
 
 impl SshDriver {
     /// Probes all hosts after a hook, which may have changed any of them.
-    pub(in crate::machines) async fn fresh_facts(&self, live: &Observation) -> Hosts {
+    pub(in crate::machines) async fn fresh_facts(&self, live: &Observation) -> Sites {
         self.client.recent.forget();
         probe::gather(&self.client, &self.topology, live).await.hosts
     }

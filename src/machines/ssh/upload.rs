@@ -35,7 +35,7 @@ pub(super) async fn private_folder(
     size: u64,
 ) -> Result<String, Finding> {
     let cannot = || Finding::error("E0488", format!("cannot upload a program to `{host}`"));
-    let script = include_str!("../scripts/upload/private_folder.sh");
+    let script = include_str!("../shell/upload/private_folder.sh");
     let script = format!("NEEDED_KIB={}\n{script}", (size + TOOLS_SIZE) / 1024);
     let call = ssh.start_in_shell(host, &script, FOLDER_TIMEOUT, cannot()).await?;
     call.lines().await?.pop().ok_or_else(cannot)
@@ -63,8 +63,8 @@ impl Upload {
         let unreadable = |error: io::Error| cannot().detail(error);
         let mut file = tokio::fs::File::open(path).await.map_err(unreadable)?.take(*size);
         let script = concat!(
-            include_str!("../scripts/common/labels.sh"),
-            include_str!("../scripts/upload/receive_file.sh")
+            include_str!("../shell/common/labels.sh"),
+            include_str!("../shell/upload/receive_file.sh")
         );
         let script =
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));

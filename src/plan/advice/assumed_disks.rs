@@ -3,8 +3,8 @@
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
-use crate::evidence::hosts::{DataState, HostFacts, Hosts, Owner};
-use crate::evidence::remains::Remains;
+use crate::evidence::hosts::{DataState, HostFacts, Owner, Sites};
+use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::pair::fits;
 use crate::topology::Topology;
 
@@ -12,10 +12,10 @@ use crate::topology::Topology;
 pub(crate) fn assumed_remains(
     topology: &Topology,
     live: &Observation,
-    hosts: Option<&Hosts>,
+    hosts: Option<&Sites>,
     damaged: &[Name],
-) -> Remains {
-    let mut remains = Remains::default();
+) -> RecoveryEvidence {
+    let mut remains = RecoveryEvidence::default();
     let answers = live.members.iter().any(|member| member.endpoint.is_some());
     remains.survey.live = answers.then(|| live.clone());
     remains.survey.observed_at.clone_from(&live.observed_at);

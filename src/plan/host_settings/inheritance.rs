@@ -4,7 +4,7 @@ use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::{Key, Syntax, Values};
-use crate::evidence::hosts::{HostFacts, HostIdentity, Hosts, Owner, Site, Supervisor};
+use crate::evidence::hosts::{HostFacts, HostIdentity, Owner, Site, Sites, Supervisor};
 use crate::evidence::secret_values;
 use crate::plan::diff::pair::{as_member, fits};
 use crate::plan::host_settings::{LISTENERS, Renaming, urls};
@@ -29,7 +29,7 @@ impl<'a> SettingsSource<'a> {
         entry: &'a MemberSpec,
         topology: &Topology,
         live: &Observation,
-        hosts: &'a Hosts,
+        hosts: &'a Sites,
     ) -> Option<Self> {
         let peer = |member: LiveMember, site: Option<&'a Site>| {
             let facts = site?.facts().ok().filter(|facts| is_configured(facts))?;

@@ -79,7 +79,7 @@ fn a_member_that_cannot_be_kept_down_is_not_removed() {
         (|bed| of_m3(bed).container.is_engine_up = false, "`sudo systemctl start docker`"),
         (
             |bed| {
-                (bed.host(3).supervisor, bed.host(3).doubt) =
+                (bed.host(3).supervisor, bed.host(3).unknown_starter_hint) =
                     (Supervisor::Unknown, Some("no unit".into()));
             },
             "would call it stopped",

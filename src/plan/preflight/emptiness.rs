@@ -5,13 +5,13 @@ use crate::cluster::member::ClusterId;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
 use crate::cluster::survey::DiskState;
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::hosts::{DataState, HostFacts, Hosts};
+use crate::evidence::hosts::{DataState, HostFacts, Sites};
 use crate::plan::Plan;
 use crate::plan::host_settings::CLUSTER_STATE;
 use crate::topology::MemberSpec;
 
 /// The findings that block a bootstrap, based on the facts of the hosts.
-pub(crate) fn of_hosts(plan: &Plan, hosts: &Hosts) -> Vec<Finding> {
+pub(crate) fn of_hosts(plan: &Plan, hosts: &Sites) -> Vec<Finding> {
     let problem = |entry: &MemberSpec| {
         let facts = match hosts.of_entry(&entry.name).map(|site| site.facts()) {
             Some(Ok(facts)) => facts,

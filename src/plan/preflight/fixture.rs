@@ -8,8 +8,8 @@ use crate::base::url::{Scheme, Urls};
 use crate::cluster::observation::Observation;
 use crate::config::{Key, Mount, Place, Setting, Stored, Syntax};
 use crate::evidence::hosts::{
-    Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, Hosts, Kubelet,
-    ManifestState, Owner, Readiness, RunningEtcd, Seen, Site, Supervisor, Unit,
+    Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, Kubelet,
+    ManifestState, Owner, Readiness, RunningEtcd, Seen, Site, Sites, Supervisor, Unit,
 };
 use crate::evidence::recording::Recording;
 use crate::plan::diff::Requests;
@@ -22,7 +22,7 @@ pub(super) const FILE: &str = "/etc/etcd.env";
 pub(super) struct Bed {
     pub topology: Topology,
     pub live: Observation,
-    pub hosts: Hosts,
+    pub hosts: Sites,
     pub requests: Requests,
 }
 
@@ -74,7 +74,7 @@ impl Bed {
                 seen: Ok(host(number, owner)).into(),
             }
         });
-        Self { hosts: Hosts(sites.collect()), topology, live, requests: Requests::default() }
+        Self { hosts: Sites(sites.collect()), topology, live, requests: Requests::default() }
     }
 
     /// Turns all hosts into those of static pods.

@@ -34,7 +34,10 @@ fn a_move_that_would_fail_is_refused() {
         (|bed| bed.host(4).data.owner = bed.host(1).data.owner, "the data of another member"),
         (|bed| bed.host(4).machine = bed.host(3).machine.clone(), "both are the machine `node3`"),
         (|bed| bed.host(3).data.state = DataState::WithoutDatabase, "does not have its data"),
-        (|bed| bed.host(3).doubt = Some("cron".into()), "`10.0.0.3`: m3 may be started again"),
+        (
+            |bed| bed.host(3).unknown_starter_hint = Some("cron".into()),
+            "`10.0.0.3`: m3 may be started again",
+        ),
     ];
     for (fault, words) in faults {
         let mut bed = bed();
@@ -48,7 +51,8 @@ fn data_that_an_earlier_run_has_moved_is_in_nobodys_way() {
     let mut bed = bed();
     let (old, new) = (bed.host(3).data.clone(), bed.host(4).data.clone());
     (bed.host(3).data, bed.host(4).data) = (new, old);
-    (bed.host(3).process, bed.host(3).doubt) = (None, Some("its unit is disabled".into()));
+    (bed.host(3).process, bed.host(3).unknown_starter_hint) =
+        (None, Some("its unit is disabled".into()));
     assert_eq!(bed.findings(), "");
 }
 

@@ -3,13 +3,13 @@
 use crate::base::finding::{Finding, code};
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{Hosts, Site};
+use crate::evidence::hosts::{Site, Sites};
 use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::purpose::Purpose;
 
 /// A recovery compares the logs themselves, and has its own warnings.
-pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Hosts) -> Vec<Finding> {
+pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Sites) -> Vec<Finding> {
     if plan.purpose() != Purpose::Change {
         return Vec::new();
     }

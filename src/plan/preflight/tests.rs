@@ -22,7 +22,7 @@ const OF_ANY_START: [Fault; 24] = [
     |bed, at| bed.host(at).supervisor = Supervisor::Unknown,
     |bed, at| unit(bed.host(at)).is_masked = true,
     |bed, at| unit(bed.host(at)).lacks_program = true,
-    |bed, at| bed.host(at).is_taken = true,
+    |bed, at| bed.host(at).supervisor_runs_other_data = true,
     |bed, at| bed.host(at).readiness.lacks_account = true,
     |bed, at| bed.host(at).other_starters.push(Starter::Unit("store.service".to_owned())),
     |bed, at| bed.host(at).not_understood = Some(why("it is a wrapper script")),
@@ -172,12 +172,12 @@ fn a_copied_address_leads_to_a_running_member() {
 #[test]
 fn data_stays_while_something_may_start_etcd() {
     let mut bed = Bed::replacement();
-    bed.host(3).doubt = Some("/etc/cron.d/etcd may start etcd".to_owned());
+    bed.host(3).unknown_starter_hint = Some("/etc/cron.d/etcd may start etcd".to_owned());
     assert!(bed.findings().starts_with("W0512"));
     bed.topology.policy.wipe_removed = true;
     assert!(bed.findings().starts_with("E0514"));
     bed.assert_finds("`sudo touch /data/m3/member/supervisor-disabled`");
-    bed.host(3).doubt = None;
+    bed.host(3).unknown_starter_hint = None;
     assert_eq!(bed.findings(), "");
     bed.host(3).other_starters.push(Starter::Manifest("/rke2/etcd.yaml".to_owned()));
     assert!(bed.findings().starts_with("E0514"));
@@ -187,7 +187,7 @@ fn data_stays_while_something_may_start_etcd() {
 fn a_cluster_is_not_destroyed_while_something_may_start_a_member() {
     let mut bed = Bed::new("m1 m2 m3");
     bed.topology.cluster.id = Some(bed.live.cluster_id);
-    bed.host(2).doubt = Some("app.service starts etcd.service".to_owned());
+    bed.host(2).unknown_starter_hint = Some("app.service starts etcd.service".to_owned());
     let request = Request { task: Task::Destroy, allow_outage: true, ..Request::default() };
     let plan = make(&bed.topology, &bed.recording(), &request);
     assert!(!plan.applyable && plan.findings[0].code == "E0514", "{:?}", plan.findings);

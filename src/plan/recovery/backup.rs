@@ -3,7 +3,7 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::survey::ListedMember;
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::recovery::roster::Roster;
 
 /// Refuses a backup that shares neither a member id nor a peer URL with the file, the live members or any disk.
@@ -50,7 +50,10 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
 }
 
 /// `Ok` has a warning. The drivers check the installed etcd.
-pub(super) fn check(roster: &Roster<'_>, remains: &Remains) -> Result<Option<Finding>, Finding> {
+pub(super) fn check(
+    roster: &Roster<'_>,
+    remains: &RecoveryEvidence,
+) -> Result<Option<Finding>, Finding> {
     let Some(backup) = remains.backup else { return Ok(None) };
     backup.check_etcd(roster.topology.cluster.version)?;
     let unknown_revision = (remains.revision.is_none() && !roster.makes_a_copy()).then(|| {

@@ -6,7 +6,7 @@ use crate::cluster::member::{ClusterId, Name, Role, first_member};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
-use crate::evidence::remains::{Remains, Revisions};
+use crate::evidence::remains::{RecoveryEvidence, Revisions};
 use crate::plan::diff::ChangeKind;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::new_cluster_joins::joins;
@@ -26,7 +26,7 @@ pub(super) fn propose(
     draft: &mut Draft,
     roster: &Roster<'_>,
     serving: Option<&Observation>,
-    remains: &Remains,
+    remains: &RecoveryEvidence,
     in_place: bool,
 ) -> Result<Proposal, Vec<Finding>> {
     check(if serving.is_some() { &[a_disk_is_unseen] } else { RESTORE }, roster)?;
@@ -106,7 +106,7 @@ pub(super) fn propose(
 }
 
 /// The recovered data still has its downgrade enabled.
-fn end_of_downgrade(remains: &Remains, first: &Name) -> Option<Step> {
+fn end_of_downgrade(remains: &RecoveryEvidence, first: &Name) -> Option<Step> {
     remains.is_downgrading().then(|| {
         Step::new(Op::CancelDowngrade.on(first), "no member can join while a downgrade is enabled")
     })
@@ -175,7 +175,7 @@ mod tests {
     use crate::cluster::survey::{Backup, ListedMember, Survey};
     use crate::evidence::disks::HostStates;
     use crate::evidence::recording::Recording;
-    use crate::evidence::remains::Remains;
+    use crate::evidence::remains::RecoveryEvidence;
     use crate::plan::document::Document;
     use crate::plan::make::make;
     use crate::plan::request::{Request, Task};
@@ -194,7 +194,7 @@ mod tests {
         };
         let hosts = HostStates { supervised: names.into(), ..HostStates::default() };
         let mut seen = Recording::default();
-        seen.evidence.remains = Remains { survey, hosts, ..Remains::default() };
+        seen.evidence.remains = RecoveryEvidence { survey, hosts, ..RecoveryEvidence::default() };
         let request = Request { task: Task::Recover { in_place: false }, ..Request::default() };
         for id in [None, Some(ClusterId(7))] {
             let mut topology: Topology = "m1 m2 m3".parse().unwrap();

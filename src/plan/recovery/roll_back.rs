@@ -4,7 +4,7 @@ use crate::base::finding::{Finding, code};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-use crate::evidence::remains::{Remains, Revisions};
+use crate::evidence::remains::{RecoveryEvidence, Revisions};
 use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
 /// The live cluster, if it has a quorum and is the cluster that the file describes.
@@ -50,7 +50,7 @@ pub(super) fn as_it_serves(mut base: Observation, live: &Observation) -> Observa
     Observation { leader: live.leader, raft_index: live.raft_index, version: live.version, ..base }
 }
 
-pub(super) fn warning(remains: &Remains) -> Finding {
+pub(super) fn warning(remains: &RecoveryEvidence) -> Finding {
     let message = match lost_revisions(remains) {
         Some(1) => "this rolls the cluster back: you lose 1 revision".to_owned(),
         Some(count) => format!("this rolls the cluster back: you lose {count} revisions"),
@@ -70,7 +70,7 @@ pub(super) fn warning(remains: &Remains) -> Finding {
 }
 
 /// Revisions count writes only within one history. A restore moves the revision, and usually makes new member ids.
-fn lost_revisions(remains: &Remains) -> Option<u64> {
+fn lost_revisions(remains: &RecoveryEvidence) -> Option<u64> {
     let (live, backup) = (remains.survey.live.as_ref()?, remains.survey.backup.as_ref()?);
     let revisions = remains.revisions()?;
     let count = revisions.live.checked_sub(revisions.backup)?;
@@ -92,8 +92,11 @@ mod tests {
             let members = live.members.iter().take(shared).map(Into::into).collect();
             let facts =
                 BackupFacts { revision: 5, version: None, size: Size(0), is_downgrading: false };
-            let mut remains =
-                Remains { revision: Some(revision), backup: Some(facts), ..Remains::default() };
+            let mut remains = RecoveryEvidence {
+                revision: Some(revision),
+                backup: Some(facts),
+                ..RecoveryEvidence::default()
+            };
             remains.survey.backup = Some(Backup { members, ..Backup::default() });
             remains.survey.live = Some(live);
             lost_revisions(&remains)

@@ -9,7 +9,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Disk, DiskState, ListedMember, Survey};
 use crate::evidence::disks::HostStates;
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::own_name;
 use crate::plan::diff::pair::{Pairing, fits, pair};
 use crate::topology::{MemberSpec, Topology};
@@ -86,7 +86,7 @@ impl<'a> Roster<'a> {
     pub(super) fn new(
         topology: &'a Topology,
         survey: &'a Survey,
-        remains: &'a Remains,
+        remains: &'a RecoveryEvidence,
     ) -> Result<Self, Vec<Finding>> {
         let list = list(survey);
         let Pairing { kept, surplus, .. } = pair(topology, &list)?;

@@ -6,7 +6,7 @@ use crate::base::finding::{Finding, permit};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::Step;
 use crate::plan::diff::Requests;
 use crate::plan::draft::{Draft, Proposal};
@@ -32,7 +32,7 @@ pub(crate) fn asked_for<'r>(request: &'r Request, live: &Observation) -> Option<
 /// Gives the draft its steps.
 pub(in crate::plan) fn plan(
     draft: &mut Draft,
-    remains: &Remains,
+    remains: &RecoveryEvidence,
     asked: &Requests,
 ) -> Result<(), Vec<Finding>> {
     permit(asked.unknown(&draft.topology).collect())?;
@@ -47,7 +47,7 @@ pub(in crate::plan) fn plan(
     };
     let proposal =
         recovery::propose(draft, remains, Means::Start(&asked.restart)).map_err(with_way_out)?;
-    draft.follow(proposal.purpose, proposal.steps)?;
+    draft.set_steps(proposal.purpose, proposal.steps)?;
     draft.add(proposal.warnings);
     Ok(())
 }

@@ -3,7 +3,7 @@
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
-use crate::evidence::remains::Remains;
+use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{self, V2KeysReport};
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::topology::Topology;
@@ -181,7 +181,7 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
 }
 
 /// The checks of the hosts would have the file's version installed, which cannot start on newer data.
-pub(super) fn older_version(topology: &Topology, remains: &Remains) -> Option<Finding> {
+pub(super) fn older_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version).min();
     let written = on_disks.filter(|_| remains.backup.is_none() && !remains.is_downgrading())?;
     let wanted = topology.cluster.version.filter(|wanted| wanted.is_minor_before(written))?;
@@ -194,7 +194,7 @@ pub(super) fn older_version(topology: &Topology, remains: &Remains) -> Option<Fi
 }
 
 /// A start runs the etcd that is installed, and the checks of an upgrade need a quorum.
-pub(super) fn other_version(topology: &Topology, remains: &Remains) -> Option<Finding> {
+pub(super) fn other_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version).max();
     // A new cluster has the version 3.0 for a few seconds.
     let written = on_disks.filter(|written| written.minor > 0 && remains.backup.is_none())?;

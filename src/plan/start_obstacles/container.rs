@@ -27,7 +27,7 @@ pub(super) fn obstacle_to_start(start: &Start<'_>) -> Option<Finding> {
                 [Key::DATA_DIR, Key::WAL_DIR].into_iter().filter_map(|key| values.get(&key));
             let is_mounted = data_dir(values, supervisor).is_some()
                 && values.contains_key(&Key::WAL_DIR) == wal_dir(values, supervisor).is_some();
-            let runs_without = facts.data.is_guess && facts.is_taken;
+            let runs_without = facts.data.is_guess && facts.supervisor_runs_other_data;
             if !container.is_engine_up || !(runs_without || (facts.stored.is_some() && !is_mounted))
             {
                 return obstacle_to_stop(job, facts);
@@ -119,7 +119,8 @@ pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
 pub(super) fn has_no_second_owner(start: &Start<'_>) -> Vec<Finding> {
     let is_alone =
         matches!(start.facts.supervisor, Supervisor::Engine(Standalone { owns_data: true, .. }));
-    let Some(doubt) = start.facts.doubt.as_ref().filter(|_| is_alone && start.job.op().restarts())
+    let Some(doubt) =
+        start.facts.unknown_starter_hint.as_ref().filter(|_| is_alone && start.job.op().restarts())
     else {
         return Vec::new();
     };

@@ -27,7 +27,7 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
         }
     };
     let supervisor = start.facts.supervisor.name().unwrap_or_default();
-    if start.facts.is_taken {
+    if start.facts.supervisor_runs_other_data {
         findings.push(
             start
                 .refusal(format!("`{supervisor}` runs an etcd that is not {member}"))
@@ -127,7 +127,10 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
         let message = format!("`{host}`: {} would start {member} again", other.name());
         Finding::refusal("E0514", message).help(other.how_to_disable())
     } else {
-        let message = format!("`{host}`: {member} may be started again: {}", facts.doubt.as_ref()?);
+        let message = format!(
+            "`{host}`: {member} may be started again: {}",
+            facts.unknown_starter_hint.as_ref()?
+        );
         let mark =
             shell_words::quote(&format!("{}/member/supervisor-disabled", data.path)).into_owned();
         Finding::refusal("E0514", message).help(format!(

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
-use crate::evidence::hosts::{HostFacts, Hosts, Supervisor, unchecked};
+use crate::evidence::hosts::{HostFacts, Sites, Supervisor, unchecked};
 use crate::machines::Route;
 use crate::report::adopt::{File, RecordedSettings, scalar};
 use crate::topology::Ssh;
@@ -13,7 +13,7 @@ use crate::topology::Ssh;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reached<'a> {
     pub ssh: &'a Ssh,
-    pub hosts: &'a Hosts,
+    pub hosts: &'a Sites,
 }
 
 impl File {
@@ -30,7 +30,7 @@ impl File {
         }
     }
 
-    pub(super) fn shared_host(&mut self, hosts: &Hosts, recorded: &RecordedSettings) {
+    pub(super) fn shared_host(&mut self, hosts: &Sites, recorded: &RecordedSettings) {
         let shared = shared_needs(hosts);
         let all = hosts.0.iter().filter_map(|site| site.facts().ok());
         let not_understood = all.into_iter().find_map(|facts| facts.not_understood.as_ref());
@@ -59,7 +59,7 @@ impl File {
         &mut self,
         member: &LiveMember,
         route: &Route,
-        hosts: &Hosts,
+        hosts: &Sites,
         recorded: &RecordedSettings,
     ) {
         let facts = hosts.of_member(member.id).map(|site| site.facts());
@@ -99,7 +99,7 @@ fn needs(facts: &HostFacts) -> BTreeSet<(&'static str, &str)> {
     fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
-fn shared_needs(hosts: &Hosts) -> BTreeSet<(&'static str, &str)> {
+fn shared_needs(hosts: &Sites) -> BTreeSet<(&'static str, &str)> {
     let all = hosts.0.iter().filter_map(|site| site.facts().ok()).map(needs);
     all.reduce(|shared, own| &shared & &own).unwrap_or_default()
 }

@@ -8,7 +8,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::Key;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{HostFacts, Hosts};
+use crate::evidence::hosts::{HostFacts, Sites};
 use crate::evidence::secret_values::{WITHHELD, is_secret};
 use crate::topology::identity;
 
@@ -27,7 +27,7 @@ impl RecordedSettings {
     pub(super) fn new(
         record: &GivenSettings,
         live: &Observation,
-        hosts: &Hosts,
+        hosts: &Sites,
     ) -> Result<Self, Finding> {
         let mut own = BTreeMap::new();
         for member in &live.members {
@@ -57,7 +57,7 @@ impl RecordedSettings {
 }
 
 /// The recorded value must not undo what somebody has since set on the host.
-fn was_edited(key: &Key, recorded: &str, member: &LiveMember, hosts: &Hosts) -> bool {
+fn was_edited(key: &Key, recorded: &str, member: &LiveMember, hosts: &Sites) -> bool {
     let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
     let on_host = facts.and_then(HostFacts::settings).filter(|_| key.is_known());
     let quota = member.quota.filter(|_| key.as_str() == QUOTA && recorded != "0");

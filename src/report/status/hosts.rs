@@ -8,7 +8,7 @@ use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::certificates::WARNING_DAYS;
-use crate::evidence::hosts::{FileState, HostFacts, Hosts, Site, unchecked};
+use crate::evidence::hosts::{FileState, HostFacts, Site, Sites, unchecked};
 use crate::report::{Cell, Report, Row, Section, Sign, code};
 
 const DAY: i64 = 24 * 60 * 60;
@@ -39,7 +39,7 @@ pub(crate) struct HostStatus {
 }
 
 impl HostStatus {
-    pub(super) fn all(live: &Observation, hosts: &Hosts) -> Vec<Self> {
+    pub(super) fn all(live: &Observation, hosts: &Sites) -> Vec<Self> {
         let members =
             live.members.iter().filter_map(|member| Some((member, hosts.of_member(member.id)?)));
         let mut all: Vec<_> =
@@ -49,7 +49,7 @@ impl HostStatus {
     }
 
     /// The hosts of the entries, for a cluster that does not answer.
-    pub(crate) fn of_entries(hosts: &Hosts) -> Vec<Self> {
+    pub(crate) fn of_entries(hosts: &Sites) -> Vec<Self> {
         let status = |site: &Site| Some(Self::new(site.entry.as_ref()?.to_string(), site));
         hosts.0.iter().filter_map(status).collect()
     }

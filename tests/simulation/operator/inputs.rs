@@ -5,7 +5,7 @@ use crate::world::{HEARTBEAT, NETWORK, Power, QUOTA, World};
 use etcdplan::amount::Size;
 use etcdplan::diff::Requests;
 use etcdplan::finding::Finding;
-use etcdplan::internal::{BackupFacts, ChangeRequest, Remains, Task, UpkeepRequest};
+use etcdplan::internal::{BackupFacts, ChangeRequest, RecoveryEvidence, Task, UpkeepRequest};
 use etcdplan::member::Name;
 use etcdplan::survey::Backup;
 use etcdplan::topology::{self, Topology};
@@ -40,8 +40,8 @@ pub(super) fn task(flags: &Flags, topology: &Topology) -> Task {
 }
 
 /// What the flags of `recover` name: the newest backup, and the members whose hosts are gone.
-pub(super) fn named_remains(flags: &Flags, world: &World) -> Result<Remains, Finding> {
-    let mut remains = Remains::default();
+pub(super) fn named_remains(flags: &Flags, world: &World) -> Result<RecoveryEvidence, Finding> {
+    let mut remains = RecoveryEvidence::default();
     let is_gone = |address: &str| {
         world
             .hosts

@@ -16,7 +16,7 @@ use crate::real::mishap::Ambush;
 use crate::story::{Command, File, Flags, HookKind, Mishap, Policy, Site, Story, Switch, release};
 
 /// A real cluster, and what its operator has on the desk.
-pub struct Desk {
+pub struct RealLife {
     pub cluster: Cluster,
     pub file: File,
     site: Site,
@@ -39,7 +39,7 @@ pub struct Outcome {
     pub stops_early: bool,
 }
 
-impl Desk {
+impl RealLife {
     pub fn new(story: &Story) -> Self {
         Self {
             cluster: Cluster::new(Hosts::new(&story.file)),

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use etcdplan::internal::Exit;
 
 use crate::operator::Life;
-use crate::real::desk::{Desk, Outcome};
+use crate::real::desk::{Outcome, RealLife};
 use crate::real::mishap::is_racy;
 use crate::real::state::State;
 use crate::story::{Command, Line, Mishap, Story, Switch};
@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const REST: Duration = Duration::from_secs(6);
 
 pub struct Lockstep {
-    pub desk: Desk,
+    pub desk: RealLife,
     life: Life,
     /// The line after which the worlds have rightly parted, and how.
     pub parted: Option<String>,
@@ -39,7 +39,7 @@ pub struct Lockstep {
 impl Lockstep {
     pub fn new(story: &Story) -> Self {
         Self {
-            desk: Desk::new(story),
+            desk: RealLife::new(story),
             life: Life::new(story),
             parted: None,
             compared: 0,

@@ -1,4 +1,4 @@
-//! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/machines/scripts`.
+//! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/machines/shell`.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -9,9 +9,9 @@ use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Document, GivenSettings, Hook,
-    HookCall, HostFacts, HostReport, Hosts, Inspected, Inspection, Job, JobKind, OnCopy, Purpose,
-    Recording, Say, StoredState, V2Keys, check_before_start, check_disks_are_empty, check_owner,
-    review_findings,
+    HookCall, HostOperations, HostReport, Inspected, Inspection, Job, JobKind, OnCopy, Purpose,
+    Recording, Say, Sites, StoredState, V2Keys, check_before_start, check_disks_are_empty,
+    check_owner, review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
@@ -369,7 +369,7 @@ impl Machines {
     }
 }
 
-impl Hosts for Machines {
+impl HostOperations for Machines {
     async fn check_started(&self, _: &Job) -> Result<(), Finding> {
         Ok(())
     }
@@ -385,7 +385,7 @@ impl Hosts for Machines {
         None
     }
 
-    async fn facts(&self, _: &Observation, _: &GivenSettings) -> Option<HostFacts> {
+    async fn facts(&self, _: &Observation, _: &GivenSettings) -> Option<Sites> {
         None
     }
 

@@ -95,7 +95,7 @@ impl Inventory<'_> {
                 .iter()
                 .filter_map(|paths| self.directories.get(paths))
                 .any(|directory| directory.data.owner.is_some());
-        facts.is_taken = runs_another || (has_other_data && own.is_in_use());
+        facts.supervisor_runs_other_data = runs_another || (has_other_data && own.is_in_use());
         facts.has_other_data = has_other_data;
         facts.supervisor = own.supervisor();
         let has_process = self.process_on(data).is_some_and(|process| own.has(process));

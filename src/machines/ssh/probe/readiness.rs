@@ -85,7 +85,8 @@ impl Inventory<'_> {
             Some(KeyPair { certificate, key, matches })
         });
         facts.boot = self.boot_facts(facts, answer(Topic::NextBoot));
-        facts.doubt = Some(answer(Topic::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
+        facts.unknown_starter_hint =
+            Some(answer(Topic::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
         facts.forced_in =
             facts.forced_in.take().or_else(|| parse::forced_in(answer(Topic::Mentions)));
         if let Some(own) = own {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use etcdplan::finding::Finding;
-use etcdplan::internal::{HostEvidence, HostFacts};
+use etcdplan::internal::{HostEvidence, Sites};
 use etcdplan::observation::{LiveMember, Observation};
 use etcdplan::topology::{MemberSpec, Topology};
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ impl World {
         &mut self,
         topology: &Topology,
         live: Option<&Observation>,
-    ) -> HostFacts {
+    ) -> Sites {
         serde_json::from_value(self.reports(topology, live).into()).unwrap()
     }
 

@@ -55,14 +55,14 @@ fn both_searches_find_every_spelling() {
 }
 
 fn is_found_by_shell(text: &str) -> bool {
-    let functions = include_str!("../../../scripts/start/check_force_new_cluster.sh");
+    let functions = include_str!("../../../shell/start/check_force_new_cluster.sh");
     let status = run(functions, "is_forced <\"$0\"", text).status;
     assert!(matches!(status.code(), Some(0 | 1)), "{status}");
     status.success()
 }
 
 fn is_found_over_ssh(text: &str) -> bool {
-    let functions = include_str!("../../../scripts/discover/probe_over_ssh.sh");
+    let functions = include_str!("../../../shell/discover/probe_over_ssh.sh");
     let stdout = run(functions, "mentions \"$0\"", text).stdout;
     forced_in(&Answer(String::from_utf8(stdout).unwrap())).is_some()
 }
