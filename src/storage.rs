@@ -67,7 +67,7 @@ pub(crate) fn is_in_use(data_dir: &Path) -> bool {
 pub(crate) fn with_log(directory: DataDirectory, head: &[u8]) -> DataDirectory {
     let wal = Wal::read_head(head);
     let owner = wal.owner.map(|(member, cluster)| Owner { member, cluster });
-    DataDirectory { owner, beginning: wal.log.beginning, ..directory }
+    DataDirectory { owner, first_entry: wal.log.beginning.map(Into::into), ..directory }
 }
 
 /// Where the parts of a member's data are.

@@ -272,7 +272,7 @@ impl Reviewer<'_> {
             let data = &site.facts().ok()?.data;
             Some((
                 data.owner?.cluster,
-                data.beginning?,
+                data.first_entry?.into(),
                 format!("`{}` on `{}`", data.path, site.host),
             ))
         }))

@@ -9,7 +9,7 @@ use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
-use crate::backend::{Backend, Etcd as _, HostOperations as _};
+use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Url;

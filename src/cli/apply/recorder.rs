@@ -82,11 +82,10 @@ impl Recorder {
 
     /// For the text output of one cluster: it records nothing, and leaves signals alone.
     pub(super) const fn unused() -> Self {
-        let (results, turn) = (Vec::new(), None);
         Self(Mutex::new(State {
             form: Form::Text,
-            results,
-            turn,
+            results: Vec::new(),
+            turn: None,
             phase: Phase::Idle,
             is_cancelled: false,
         }))

@@ -8,7 +8,7 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cli::apply::recorder::Recorder;
 use crate::cli::apply::{ApplyResult, apply_one};
-use crate::cli::args::{self, Apply, ChangeIds, HostFlags, Requests};
+use crate::cli::args::{Apply, ChangeIds, HostFlags, Requests};
 use crate::cli::connection::Connection;
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet, FleetFile};

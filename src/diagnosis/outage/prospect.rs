@@ -225,7 +225,7 @@ impl Prospect {
         }
         if fault.has_foreign_data() {
             if fault.needs_rename {
-                (facts.data.state, facts.data.owner, facts.data.beginning) =
+                (facts.data.state, facts.data.owner, facts.data.first_entry) =
                     (DataState::Empty, None, None);
             }
         } else if !fault.repairs.is_empty() && !shows_member(facts) {

@@ -131,13 +131,34 @@ pub(crate) struct DataDirectory {
     pub owner: Option<Owner>,
     /// The index and checksum of the first request in the WAL. They distinguish two clusters that have the same
     /// id.
-    #[serde(skip_serializing_if = "is_default")]
-    pub beginning: Option<(u64, u32)>,
+    #[serde(rename = "beginning", skip_serializing_if = "is_default")]
+    #[schemars(with = "Option<(u64, u32)>")]
+    pub first_entry: Option<FirstEntry>,
     /// The folders in this directory that hold renamed data, such as `member.ID`.
     #[serde(skip_serializing_if = "is_default")]
     pub aside: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub history: Option<History>,
+}
+
+/// It is stored as a pair, which the released `Log` has too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(from = "(u64, u32)", into = "(u64, u32)")]
+pub(crate) struct FirstEntry {
+    index: u64,
+    checksum: u32,
+}
+
+impl From<(u64, u32)> for FirstEntry {
+    fn from((index, checksum): (u64, u32)) -> Self {
+        Self { index, checksum }
+    }
+}
+
+impl From<FirstEntry> for (u64, u32) {
+    fn from(first: FirstEntry) -> Self {
+        (first.index, first.checksum)
+    }
 }
 
 /// What a few pages of a member's database show. They are read only if some data does not serve.

@@ -64,7 +64,7 @@ impl Site {
     pub(crate) fn is_of_other_cluster_than(&self, other: &Self) -> bool {
         self.data().zip(other.data()).is_some_and(|(own, other)| {
             own.owner.map(|it| it.cluster) != other.owner.map(|it| it.cluster)
-                || own.beginning.zip(other.beginning).is_some_and(|(own, other)| own != other)
+                || own.first_entry.zip(other.first_entry).is_some_and(|(own, other)| own != other)
         })
     }
 
@@ -136,7 +136,7 @@ impl DataDirectory {
     /// Whether it has only what a first start writes, before any leader is elected.
     pub(crate) fn is_blank(&self) -> bool {
         self.state == DataState::Whole
-            && self.beginning.is_none()
+            && self.first_entry.is_none()
             && self.history.as_ref().is_some_and(History::has_no_write)
     }
 }

@@ -64,7 +64,7 @@ fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation)
     let Owner { member, cluster } = data.owner.or(own)?;
     let mut disk = Disk { member, cluster, flaw, ..whole(&LiveMember::default(), live) };
     disk.state = if facts.process.is_some() { DiskState::Runs } else { DiskState::Stopped };
-    disk.log.beginning = data.beginning;
+    disk.log.beginning = data.first_entry.map(Into::into);
     // The disk of a former member would show a shorter log, and so would one on which its member has begun again.
     if cluster != live.cluster_id || live.member(member).is_none() || data.is_blank() {
         (disk.log.last, disk.log.committed) = (1, 1);

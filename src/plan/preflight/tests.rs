@@ -258,9 +258,9 @@ fn the_last_disk_of_the_original_cluster_is_not_given_up() {
     let mut bed = Bed::replacement();
     bed.live.members[2].health = Health::Dead;
     bed.topology.policy.wipe_removed = true;
-    (1..=3).for_each(|number| bed.host(number).data.beginning = Some((5, 1)));
+    (1..=3).for_each(|number| bed.host(number).data.first_entry = Some((5, 1).into()));
     assert_eq!(bed.findings(), "");
-    bed.host(3).data.beginning = Some((5, 2));
+    bed.host(3).data.first_entry = Some((5, 2).into());
     assert!(bed.findings().starts_with("E0487"), "{}", bed.findings());
 }
 
