@@ -36,6 +36,9 @@ const SNAPSHOT_COUNT: usize = 5000;
 /// etcd refuses new members until its voters have been connected for 5 s. That first wait is not measured.
 const SETTLING: Duration = Duration::from_secs(6);
 
+/// The targets are ratios to the careful script, so the plain one gets fewer rounds.
+const PLAIN_ROUNDS: usize = 3;
+
 /// A common operation on a cluster.
 struct Task {
     name: &'static str,
@@ -60,8 +63,8 @@ const CHANGE: Task = Task {
     members: "3",
     wanted: "0 1 2",
     before: "",
-    // A join takes either 1 s or 8 s, so the median of a few rounds is a matter of luck.
-    rounds: 7,
+    // A join takes either 1 s or 8 s, so a few rounds are a matter of luck.
+    rounds: 11,
     only_reads: false,
     etcdplan: "$ETCDPLAN apply -f wanted.yaml --yes",
     plain: "",
@@ -204,6 +207,7 @@ done
 "#;
 
 /// One way to do a task, with the figures of its rounds.
+#[derive(Default)]
 struct Way<'a> {
     name: &'a str,
     etcdplan: &'a str,
@@ -211,6 +215,9 @@ struct Way<'a> {
     times: Vec<Duration>,
     /// The longest time between two writes.
     gaps: Vec<Duration>,
+    /// The times of the rounds in which a new member has stalled, and of the others.
+    stalled: Vec<Duration>,
+    unstalled: Vec<Duration>,
 }
 
 /// A cluster that is killed on drop.
@@ -227,16 +234,18 @@ async fn main() {
     let programs = env::var("ETCDPLAN_BENCH").unwrap_or(env!("CARGO_BIN_EXE_etcdplan").to_owned());
     let programs: Vec<_> = programs.split(':').collect();
     let etcd = Program::all().pop().unwrap();
-    println!("etcd {}, median (least to most): how long it takes,", etcd.version);
-    println!("the longest time between two writes, and how long each round took");
+    println!("etcd {}, mean (least to most): how long it takes,", etcd.version);
+    println!("the longest time between two writes, and the rounds with a stall and without");
     for task in TASKS.iter().filter(|task| task.name.contains(&word)) {
         let ours = programs.iter().map(|program| Way::new(program, program, task.etcdplan));
         let mut ways: Vec<_> = ours.collect();
         ways.push(Way::new("plain etcdctl", programs[0], task.plain));
         ways.push(Way::new("careful etcdctl", programs[0], task.careful));
         let mut reusable = None;
-        for _ in 0..rounds.unwrap_or(task.rounds) {
-            for way in &mut ways {
+        for round in 0..rounds.unwrap_or(task.rounds) {
+            for way in
+                ways.iter_mut().filter(|way| round < PLAIN_ROUNDS || way.script != task.plain)
+            {
                 let cluster = match reusable.take() {
                     Some(cluster) => cluster,
                     None => Cluster::start(task, way.etcdplan, &etcd).await,
@@ -246,16 +255,20 @@ async fn main() {
             }
         }
         println!("\n{}", task.name);
-        for Way { name, times, gaps, .. } in ways {
-            let each = format!("{times:.1?}");
-            println!("  {}  {}  {name}  {each}", spread(times), spread(gaps));
+        for Way { name, times, gaps, stalled, unstalled, .. } in ways {
+            println!("  {}  {}  {name}", spread(&times), spread(&gaps));
+            for (kind, times) in [("with a stall", stalled), ("without", unstalled)] {
+                if !task.only_reads && !times.is_empty() {
+                    println!("      {}  in {} rounds {kind}", spread(&times), times.len());
+                }
+            }
         }
     }
 }
 
 impl<'a> Way<'a> {
     fn new(name: &'a str, etcdplan: &'a str, script: &'a str) -> Self {
-        Self { name, etcdplan, script, times: Vec::new(), gaps: Vec::new() }
+        Self { name, etcdplan, script, ..Self::default() }
     }
 }
 
@@ -278,15 +291,23 @@ impl<'a> Cluster<'a> {
         let writers = Writers::start(&urls);
         next_write(&writers).await;
         let began = Instant::now();
-        self.run(way.etcdplan, "sandbox", way.script);
-        way.times.push(began.elapsed());
+        let told = self.run(way.etcdplan, "sandbox", way.script);
+        let took = began.elapsed();
+        way.times.push(took);
         // A pause that outlasts the script counts too.
         next_write(&writers).await;
         // infra2 is in every cluster at the end.
         way.gaps.push(writers.verify(&urls[2]).await.1);
+        let logged = self.run(way.etcdplan, "sandbox", "cat members/*/*/etcd.log >&2");
+        if told.contains("has stalled") || logged.contains("failed to publish local member") {
+            way.stalled.push(took);
+        } else {
+            way.unstalled.push(took);
+        }
     }
 
-    fn run(&self, etcdplan: &str, folder: &str, script: &str) {
+    /// Returns the standard error of the script.
+    fn run(&self, etcdplan: &str, folder: &str, script: &str) -> String {
         let mut shell = Command::new("sh");
         shell
             .args(["-c", &format!("{SHELL}\n{script}")])
@@ -297,7 +318,9 @@ impl<'a> Cluster<'a> {
         shell.env("ETCD_SNAPSHOT_COUNT", SNAPSHOT_COUNT.to_string());
         shell.env("XDG_STATE_HOME", self.folder.path());
         let output = shell.output().unwrap();
-        assert!(output.status.success(), "{script}\n{}", String::from_utf8_lossy(&output.stderr));
+        let told = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{script}\n{told}");
+        told
     }
 }
 
@@ -334,10 +357,10 @@ async fn compact_log(url: &str) {
     join_all((0..CLIENTS).map(client)).await;
 }
 
-/// The median, the least and the most.
-fn spread(mut times: Vec<Duration>) -> String {
-    times.sort_unstable();
-    let [median, least, most] =
-        [times.len() / 2, 0, times.len() - 1].map(|at| times[at].as_secs_f64());
-    format!("{median:7.3} s ({least:.3} to {most:.3})")
+/// The mean, the least and the most. A median would hide how often a join stalls.
+fn spread(times: &[Duration]) -> String {
+    let mean = times.iter().sum::<Duration>() / u32::try_from(times.len()).unwrap();
+    let [mean, least, most] =
+        [Some(&mean), times.iter().min(), times.iter().max()].map(|it| it.unwrap().as_secs_f64());
+    format!("{mean:7.3} s ({least:.3} to {most:.3})")
 }

@@ -47,6 +47,7 @@ mod reviews;
 mod rollouts;
 mod runs;
 mod soak;
+mod stalled_learners;
 mod status;
 mod upgrades;
 mod upkeep;

@@ -1,10 +1,11 @@
 //! Why a member is down, on real servers of each version. With the driver `process`, etcd's own log must tell most of it.
 
 use std::fs::{self, File, Permissions};
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -217,4 +218,18 @@ fn a_stale_member_that_is_forced_does_not_win() {
         assert!(!sandbox.apply("--replace infra2", 0).contains("W0348"));
         assert!(sandbox.etcdctl("get later").contains("value"));
     }
+}
+
+/// The window is longer than any test may take, so the line cannot come from the end of the command.
+#[test]
+fn doctor_says_at_once_who_does_not_answer() {
+    let sandbox = Sandbox::up(&Program::all()[0]);
+    sandbox.signal(2, "-TERM");
+    let mut doctor = sandbox.desk.command(&format!("doctor {FILE} --window 10m --format json"));
+    let mut doctor = doctor.stderr(Stdio::piped()).spawn().unwrap();
+    let first = BufReader::new(doctor.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    assert!(doctor.try_wait().unwrap().is_none(), "{first}");
+    doctor.kill().unwrap();
+    doctor.wait().unwrap();
+    assert!(first.starts_with("So far: ") && first.contains("infra2 has not answered"), "{first}");
 }

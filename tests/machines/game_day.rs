@@ -237,7 +237,8 @@ fn play(layout: &Layout, incident: &Incident) -> Vec<String> {
             .then(|| format!("with a file: {headline}")),
         (told.stdout.matches("Problem: ").count() != 1)
             .then(|| "it is not the one problem".to_owned()),
-        (told.all.lines().count() > 15).then(|| "it takes more than 15 lines".to_owned()),
+        (told.all.lines().filter(|line| !line.starts_with("So far: ")).count() > 15)
+            .then(|| "it takes more than 15 lines".to_owned()),
     ];
     let helps: Vec<_> = told.stdout.split("help: ").skip(1).collect();
     let commands = helps.iter().flat_map(|help| help.split('`').skip(1).step_by(2));
