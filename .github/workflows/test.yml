@@ -36,6 +36,19 @@ jobs:
       - run: tests/archive
       - run: tests/released/semver f22ab59 eb94a4a 08b7438 6e237da e5c277f0
 
+  oldest-rust:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Build with the `rust-version` of Cargo.toml
+        run: |
+          rustup toolchain install 1.88 --profile minimal
+          PROTOC=$(tools/toolchain)
+          PROTOC=$PROTOC cargo +1.88 build --locked
+
   macos:
     runs-on: macos-15
     timeout-minutes: 30
