@@ -2,13 +2,16 @@
 values_of() (
   key=$1
   shift
+  # Most hosts have none of these files, and need not start four programs for them.
+  while [ $# != 0 ] && [ ! -e "$1" ]; do shift; done
+  [ $# != 0 ] || exit 0
   grep -ahsv '^ *#' "$@" | tr '\0\n' '  ' | grep -oE -- "${key}[\"'=:, -]+/[^\"', }]*" | sed 's,^[^/]*,,'
 )
 
 # The static pods that run etcd. The kubelet reads every file in its folder whose name has no leading dot.
 manifests() (
   # shellcheck disable=SC2046 # paths in /proc have no spaces
-  set -- /dev/null $(grep -lsx kubelet /proc/[0-9]*/comm | sed 's/comm$/cmdline/')
+  set -- $(grep -lsx kubelet /proc/[0-9]*/comm | sed 's/comm$/cmdline/')
   {
     printf '%s\n' /etc/kubernetes/manifests /var/lib/rancher/*/agent/pod-manifests
     values_of -pod-manifest-path "$@"
@@ -16,7 +19,7 @@ manifests() (
       values_of staticPodPath "$config" "$config"/*.conf
     done
   } | sort -u | while read -r folder; do
-    grep -lsE '^[^#]*(image"?: *[^ ]*etcd|-data-dir)' "$folder" "${folder%/}"/* || true
+    [ ! -e "$folder" ] || grep -lsE '^[^#]*(image"?: *[^ ]*etcd|-data-dir)' "$folder" "${folder%/}"/* || true
   done
 )
 
