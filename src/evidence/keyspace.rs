@@ -102,8 +102,9 @@ impl NamedUsage {
 /// The part of a key that may hold a password: from a `:` to the last `@`, or all that follows a secret's name.
 pub(crate) fn password_in(key: &[u8]) -> Option<Range<usize>> {
     // Most keys are ruled out without a copy. `PASSWORD:`, `PASSWD:` and `PWD:` all end in `D:`.
-    let has_mark = key.iter().any(|byte| b"@%=\"' +".contains(byte));
-    if !has_mark && !key.windows(2).any(|pair| pair.eq_ignore_ascii_case(b"D:")) {
+    let has_mark =
+        key.iter().any(|byte| matches!(byte, b'@' | b'%' | b'=' | b'"' | b'\'' | b' ' | b'+'));
+    if !has_mark && !key.windows(2).any(|pair| matches!(pair, [b'D' | b'd', b':'])) {
         return None;
     }
     let (places, text) = decoded(key);

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
+use std::thread;
 
 use sha2::{Digest as _, Sha256};
 
@@ -25,13 +26,19 @@ impl UnpackedBackup {
         let path = self.source();
         let file = File::open(self.path()).map_err(unreadable(path))?;
         let size = file.metadata().map_err(unreadable(path))?.len();
-        let digests = Digests::read(&file).map_err(unreadable(path))?;
+        let database = BoltDatabase::open(self.path());
+        // Both read the whole file.
+        let mut is_whole = false;
+        let digests = thread::scope(|scope| {
+            scope.spawn(|| is_whole = database.as_ref().is_ok_and(BoltDatabase::is_whole));
+            Digests::read(&file).map_err(unreadable(path))
+        })?;
         // `etcdctl snapshot save` appends a digest to the pages of the database. `salvage` does not.
         if size % 512 != 0 && !digests.is_at_end {
             return Err(broken(path, "its digest is wrong"));
         }
-        let database = BoltDatabase::open(self.path()).map_err(|error| broken(path, error))?;
-        if !database.is_whole() {
+        let database = database.map_err(|error| broken(path, error))?;
+        if !is_whole {
             return Err(broken(path, "a page of it is damaged"));
         }
         Ok(Backup {

@@ -323,9 +323,14 @@ impl BoltPage {
         self.entries().find(|(found, _)| *found == key).map(|(_, value)| value)
     }
 
-    /// Reads a little-endian number. bbolt uses the byte order of the machine that wrote the file.
+    /// Reads a little-endian number of 2, 4 or 8 bytes. bbolt uses the byte order of the machine that wrote the file.
     fn number(&self, at: usize, length: usize) -> Option<u64> {
-        let bytes = self.bytes.get(at..at + length)?;
-        Some(bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+        Some(match *self.bytes.get(at..at + length)? {
+            [low, high] => u16::from_le_bytes([low, high]).into(),
+            [first, second, third, fourth] => {
+                u32::from_le_bytes([first, second, third, fourth]).into()
+            }
+            ref all => u64::from_le_bytes(all.try_into().ok()?),
+        })
     }
 }

@@ -201,8 +201,8 @@ impl Wal {
             self.continues = index.saturating_sub(1);
             self.log.terms.clear();
         }
-        self.log.terms.split_off(&index);
-        self.changes.split_off(&index);
+        drop_from(&mut self.log.terms, index);
+        drop_from(&mut self.changes, index);
         if self.log.at(index).is_none_or(|before| before.term != term) {
             self.log.terms.insert(index, term);
         }
@@ -213,10 +213,17 @@ impl Wal {
                 kind != ConfChange::KIND && !data.is_empty() && self.log.terms.contains_key(&1);
             self.log.beginning = is_first_request.then(|| (index, crc32c::crc32c(data)));
         }
-        self.v2_writes.split_off(&index);
+        drop_from(&mut self.v2_writes, index);
         self.v2_writes.extend(V2Write::read(data).map(|write| (index, write)));
         let change = ConfChange::read(kind, data);
         self.changes.extend(change.map(|change| (index, change)));
+    }
+}
+
+/// Few entries replace another, and `split_off` allocates even if it takes nothing.
+fn drop_from<T>(entries: &mut BTreeMap<u64, T>, index: u64) {
+    if entries.last_key_value().is_some_and(|(last, _)| *last >= index) {
+        entries.split_off(&index);
     }
 }
 
