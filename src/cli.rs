@@ -39,11 +39,7 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::base::finding::{Finding, code};
-use crate::base::json;
 use crate::evidence::debug_log;
-use crate::evidence::recording::Recording;
-use crate::plan as plans;
-use crate::topology::schema::file_schema;
 
 use crate::base::exit_code::Exit;
 use args::{Cli, Command, Schema};
@@ -101,7 +97,7 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
         Command::Relay { old, new } => relay::run(old, new, console),
         Command::Sandbox(args) => sandbox::run(args, console),
         Command::Explain { codes, format } => explain::run(codes, *format, console),
-        Command::Schema { name } => console.print(&schema(*name)),
+        Command::Schema { name } => console.print(schema(*name)),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(*shell, &mut Cli::command(), "etcdplan", &mut script);
@@ -122,13 +118,20 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
     }
 }
 
-fn schema(name: Schema) -> String {
-    json::write(&match name {
-        Schema::Topology => file_schema(),
-        Schema::Plan => schema_for!(plans::document::Document),
-        Schema::Observation => schema_for!(Recording),
-        Schema::Result => schema_for!(apply::ApplyResult),
-    })
+/// A test derives these files from the types. That code would be several times their size.
+const fn schema(name: Schema) -> &'static str {
+    match name {
+        Schema::Topology => include_str!("../schemas/topology.v1.json"),
+        Schema::Plan => include_str!("../schemas/plan.v2.json"),
+        Schema::Observation => include_str!("../schemas/observation.v2.json"),
+        Schema::Result => include_str!("../schemas/result.v1.json"),
+    }
+}
+
+/// For that test, because the type is private.
+#[doc(hidden)]
+pub fn result_schema() -> schemars::Schema {
+    schema_for!(apply::ApplyResult)
 }
 
 /// Runs async work to completion on a new runtime.

@@ -1,7 +1,7 @@
 //! What a report of a bug needs: the log, and a panic that says how to get it.
 
 use std::io::{self, Write as _};
-use std::{env, panic};
+use std::{env, panic, process};
 
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
@@ -41,5 +41,10 @@ pub(super) fn explain_panics() {
         // If standard error is closed, the failure cannot be reported anywhere.
         let _ =
             writeln!(io::stderr(), "Error: this is a bug in {PROGRAM}\n  help: {HOW_TO_REPORT}");
+        // An abort would change the exit code of a panic, and could write keys into a core dump.
+        if cfg!(panic = "abort") {
+            #[expect(clippy::exit, reason = "this is the end of the program either way")]
+            process::exit(101);
+        }
     }));
 }

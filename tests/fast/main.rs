@@ -81,8 +81,16 @@ fn compare(file: &str, stories: &str, told: &str) {
     if told != stories && std::env::var_os("BLESS").is_some() {
         fs::write(format!("tests/fast/{file}"), told).unwrap();
     } else {
-        assert!(told == stories, "{}", similar::TextDiff::from_lines(stories, told).unified_diff());
+        assert!(told == stories, "{file}\n{}", difference(stories, told));
     }
+}
+
+fn difference(old: &str, new: &str) -> String {
+    let [old, new] = [old, new].map(|text| text.lines().collect::<Vec<_>>());
+    let edits = similar::capture_diff_slices(similar::Algorithm::Myers, &old, &new);
+    let with_context = similar::group_diff_ops(edits, 3).concat();
+    let lines = with_context.iter().flat_map(|edit| edit.iter_changes(&old, &new));
+    lines.map(|line| format!("{}{}", line.tag(), line.value())).collect::<Vec<_>>().join("\n")
 }
 
 /// Every Rust file below a folder, with its text.

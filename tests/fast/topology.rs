@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 
 use etcdplan::adopt::adopt;
 use etcdplan::finding::Finding;
@@ -142,11 +141,8 @@ fn schemas() {
         ("topology.v1", etcdplan::internal::file_schema()),
         ("plan.v2", schemars::schema_for!(etcdplan::internal::Document)),
         ("observation.v2", schemars::schema_for!(etcdplan::internal::Recording)),
+        ("result.v1", etcdplan::cli::result_schema()),
     ];
-    let result = Command::new(env!("CARGO_BIN_EXE_etcdplan")).args(["schema", "result"]).output();
-    let there = fs::read_to_string("schemas/result.v1.json").unwrap_or_default();
-    let text = String::from_utf8(result.unwrap().stdout).unwrap();
-    crate::compare("../../schemas/result.v1.json", &there, &text);
     for (name, schema) in schemas {
         let file = format!("../../schemas/{name}.json");
         let there = fs::read_to_string(format!("schemas/{name}.json")).unwrap_or_default();
