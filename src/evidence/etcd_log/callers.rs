@@ -59,10 +59,8 @@ impl Callers {
             let from = field("remote-addr").or_else(|| between("from \"", "\""))?;
             let error = json.as_ref().and_then(|json| json.error.as_deref());
             let error = error.or_else(|| between("(error \"", "\", ServerName"))?;
-            // Port scans and etcdplan's own handshakes end with other errors.
-            let lacks_one =
-                message.ends_with("client endpoint") && error.contains("didn't provide");
-            let reason = error.split_once("x509: ").map(|it| it.1).or(lacks_one.then_some(error))?;
+            // Port scans end with other errors. So does a call without a certificate, which `doctor` itself makes.
+            let (_, reason) = error.split_once("x509: ")?;
             if !message.ends_with("peer endpoint") {
                 let reason = reason.split(" (possibly").next()?.replace('`', "'");
                 self.rejected.insert(Self::host_of(from), reason.into());
@@ -92,6 +90,8 @@ mod tests {
             assert_eq!(Callers::read(log, then + 200, "Z"), Callers::default());
         }
         assert_eq!(Callers::read(&lines[..1], then - 3600, "+0100").foreign.len(), 1);
+        let of_doctor = lines[3].replace("x509: ", "client didn't provide a ");
+        assert_eq!(Callers::read(&[of_doctor], then, "Z"), Callers::default());
         assert_eq!(Callers::host_of("[::ffff:10.0.0.2]:4000"), "10.0.0.2");
     }
 }
