@@ -1,6 +1,6 @@
 //! What a plan does to a Kubernetes control plane on the members' hosts, and what it leaves to kubeadm.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -20,6 +20,11 @@ impl Reviewer<'_> {
         if !plan.is_recovery() && !hosts.api_servers().is_empty() {
             findings.extend(hosts.0.iter().filter_map(|site| self.loss_for_good(site)));
             findings.extend(self.losses_for_a_while());
+        }
+        // A certificate that has expired goes unnoticed until a restart ends the open connections.
+        if plan.steps.iter().any(|step| step.op().starts()) {
+            let broken = hosts.api_certificates().filter(|finding| finding.code == "W0792");
+            findings.extend(broken.map(|found| Finding { severity: Severity::Warning, ..found }));
         }
         findings
     }

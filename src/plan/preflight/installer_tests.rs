@@ -71,6 +71,7 @@ fn kubeadm_renews_all_that_is_due_at_once() {
         bed.hosts.adapt_help(&mut found);
         let told: String = found.iter().map(ToString::to_string).collect();
         assert!(told.contains(words) && told.is_empty() == words.is_empty(), "{words}: {told}");
+        assert_eq!(bed.findings().contains("etcd accepts"), told.contains("etcd accepts"));
     }
     bed.assert_finds(
         "`for name in etcd-peer etcd-server; do sudo kubeadm certs renew $name; done`",
