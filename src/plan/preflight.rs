@@ -237,7 +237,7 @@ impl Reviewer<'_> {
 
     fn of_drift(&self, site: &Site, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
         let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
-        let Some(entry) = entry else { return Vec::new() };
+        let Some(entry) = entry.filter(|_| !facts.awaits_kubeadm) else { return Vec::new() };
         let (Drift { from_file, pending }, name) = (Drift::between(entry, facts), &entry.name);
         let help =
             "write the file's settings, and restart the members one at a time: `--sync-settings`";

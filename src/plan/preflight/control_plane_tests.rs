@@ -51,3 +51,16 @@ fn a_kubelet_that_exits_is_refused_without_a_control_plane_too() {
     bed.host(4).awaits_kubeadm = false;
     assert!(!bed.findings().contains("kubelet"));
 }
+
+#[test]
+fn a_reinstalled_host_has_no_old_member_and_no_settings_to_warn_of() {
+    for bed in [Bed::replacement_in_place(), Bed::new("m1 m2 m3")] {
+        let mut bed = stacked(bed, &[LOCAL]);
+        bed.ask_for("ETCD_SNAPSHOT_COUNT", "5");
+        bed.live.members[2].health = Health::Dead;
+        *bed.host(3) = bed.host(4).clone();
+        bed.host(3).doubt = Some("no unit is known".into());
+        let found = bed.findings();
+        assert!(!found.contains("started again") && !found.contains("of m3 differ"), "{found}");
+    }
+}

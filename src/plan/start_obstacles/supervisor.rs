@@ -126,6 +126,9 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     let finding = if let Some(other) = facts.other_starters.first() {
         let message = format!("`{host}`: {} would start {member} again", other.name());
         Finding::refusal("E0514", message).help(other.how_to_disable())
+    } else if facts.awaits_kubeadm && data.state == DataState::Empty {
+        // The host was reinstalled.
+        return None;
     } else {
         let message = format!(
             "`{host}`: {member} may be started again: {}",
