@@ -88,7 +88,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.show_and_journal(format!("{message}, and the recovery goes on"))?;
             let warning =
                 Finding::warning("W0572", message).detail(why.message).details(why.details);
-            let help = "if it still runs, it serves outdated objects; restart it there: `sudo pkill kube-apiserver`";
+            let restart = paused.server.restart_command("kube-apiserver*");
+            let help = format!("it may serve outdated objects, so restart it: `{restart}`");
             self.chores.api_servers.warnings.push(warning.help(help));
         }
         Ok(())
@@ -143,8 +144,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             self.start_api_server(due).await?;
         }
-        if is_complete && self.plan.paused_api_servers().next().is_some() {
-            self.end_recovery().await
+        if is_complete && let Some(paused) = self.plan.paused_api_servers().next() {
+            self.end_recovery(paused.server).await
         } else if is_complete && !self.chores.api_servers.were_ready.is_empty() {
             self.await_api_servers(None, self.limits.step_timeout).await
         } else {
@@ -152,7 +153,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    async fn end_recovery(&mut self) -> Result<(), Finding> {
+    async fn end_recovery(&mut self, server: &ApiServer) -> Result<(), Finding> {
         let state = &mut self.chores.api_servers;
         let is_stopped = |host| state.known.api_servers.get(host).is_some_and(|it| it.is_stopped);
         if let Some(left) = self.plan.paused_api_servers().find(|paused| is_stopped(paused.host)) {
@@ -163,11 +164,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.await_api_servers(None, self.limits.step_timeout.min(START_TIMEOUT)).await;
         let warnings = &mut self.chores.api_servers.warnings;
         warnings.extend(waited.err().map(|why| Finding { severity: Severity::Warning, ..why }));
+        let restart = server.restart_command("kube-[cs]*.yaml");
         warnings.push(
             Finding::warning("W0576", "Kubernetes' controllers may remember objects that no longer exist")
-                .help("restart kube-controller-manager and kube-scheduler on each control-plane host: `sudo pkill kube-controller; sudo pkill kube-scheduler`")
-                .help("restart the kubelet on every node: `sudo systemctl restart kubelet`")
-                .help("restart the controllers that run as pods, such as operators and CoreDNS"),
+                .detail("those that run as pods, such as operators and CoreDNS, need a restart too")
+                .help(format!("restart the controller manager and the scheduler on each control-plane host: `{restart}`"))
+                .help("restart the kubelet on every node: `sudo systemctl restart kubelet`"),
         );
         Ok(())
     }

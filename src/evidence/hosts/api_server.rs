@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::base::json::is_default;
 use crate::base::url::Urls;
 use crate::cluster::member::Name;
-use crate::evidence::hosts::{ManifestState, Site, Sites};
+use crate::evidence::hosts::{ManifestState, Site, Sites, kubeadm};
 
 /// An API server that stores its objects in the member on its host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -50,6 +50,11 @@ pub struct ControlPlane {
 }
 
 impl ApiServer {
+    /// The command that restarts the static pods with these `files` on its host.
+    pub(crate) fn restart_command(&self, files: &str) -> String {
+        kubeadm::restart_pods(self.manifests.first().map_or("", String::as_str), files)
+    }
+
     /// Says that this API server is stopped, and how to start it.
     fn still_stopped(&self, host: &str) -> Finding {
         let put_back = |manifest: &String| {

@@ -75,6 +75,15 @@ impl Sites {
     }
 }
 
+/// The command that restarts the static pods whose `files` are beside `manifest`. `pkill` would also hit ordinary pods
+/// with such programs. The kubelet ignores a subfolder, and looks for changes at least every 20 s.
+pub(super) fn restart_pods(manifest: &str, files: &str) -> String {
+    let folder = shell_words::quote(manifest.rsplit_once('/').unwrap_or_default().0);
+    let script =
+        format!("cd {folder} && mkdir -p .off && mv {files} .off && sleep 20 && mv .off/* .");
+    shell_words::join(["sudo", "sh", "-c", &script])
+}
+
 /// `kubeadm certs renew` takes one name. If the API server's certificate ends together with etcd's, then so do the others
 /// that kubeadm has issued on that day, and `kubectl` needs those too.
 fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
@@ -92,13 +101,8 @@ fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
         } else {
             ("the API server", "kube-apiserver.yaml")
         };
-        let folder = shell_words::quote(manifest.rsplit_once('/').unwrap_or_default().0);
-        // The kubelet ignores a subfolder, and looks for changes at least every 20 s.
-        let script =
-            format!("cd {folder} && mkdir -p .off && mv {files} .off && sleep 20 && mv .off/* .");
-        let script = shell_words::quote(&script);
-        steps
-            .push(format!("{THEN}restart {pods} there, one host at a time: `sudo sh -c {script}`"));
+        let restart = restart_pods(manifest, files);
+        steps.push(format!("{THEN}restart {pods} there, one host at a time: `{restart}`"));
         steps.push(if is_all {
             format!("{THEN}give `kubectl` the renewed `/etc/kubernetes/admin.conf`")
         } else {
