@@ -92,3 +92,5 @@ pub(crate) const OTHER_MEMBERS: &str = "W0742";
 pub(crate) const OVERLOADED: &str = "W0743";
 /// A file cannot be read as a saved plan.
 pub(crate) const NOT_A_PLAN: &str = "E0411";
+/// etcd does not accept the client certificate of an API server.
+pub(crate) const API_CERTIFICATE: &str = "W0792";

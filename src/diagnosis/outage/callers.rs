@@ -70,7 +70,9 @@ impl Outage<'_> {
                 format!("{} has rejected `{host}`: {}", place.name, why.as_str())
             }));
         }
-        lines.first()?;
+        if lines.is_empty() {
+            return None;
+        }
         Finding::warning("W0791", "etcd has rejected clients in the last two minutes")
             .details(lines.into_iter().take(SHOWN_CLIENTS))
             .help("if they are yours, give them a valid certificate from a CA that etcd trusts")

@@ -1,7 +1,7 @@
 //! Whether etcd accepts the client certificate of the API server on its host.
 
 use crate::base::amount::date;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::Remedy;
 use crate::evidence::certificates::{Validity, WARNING_DAYS};
 use crate::evidence::hosts::{Certificate, FileState, HostFacts, Sites};
@@ -9,8 +9,10 @@ use crate::evidence::hosts::{Certificate, FileState, HostFacts, Sites};
 impl Sites {
     /// One finding for the certificates that do not work, and one for those that expire soon.
     pub(crate) fn api_certificates(&self) -> impl Iterator<Item = Finding> + use<> {
-        let mut broken =
-            Finding::problem("W0792", "the API server has no client certificate that etcd accepts");
+        let mut broken = Finding::problem(
+            code::API_CERTIFICATE,
+            "the API server has no client certificate that etcd accepts",
+        );
         let mut ending =
             Finding::problem("W0360", "the API server's client certificate for etcd expires soon");
         for site in &self.0 {

@@ -1,6 +1,6 @@
 //! What a plan does to a Kubernetes control plane on the members' hosts, and what it leaves to kubeadm.
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -23,7 +23,8 @@ impl Reviewer<'_> {
         }
         // A certificate that has expired goes unnoticed until a restart ends the open connections.
         if plan.steps.iter().any(|step| step.op().starts()) {
-            let broken = hosts.api_certificates().filter(|finding| finding.code == "W0792");
+            let broken =
+                hosts.api_certificates().filter(|finding| finding.code == code::API_CERTIFICATE);
             findings.extend(broken.map(|found| Finding { severity: Severity::Warning, ..found }));
         }
         findings

@@ -59,7 +59,7 @@ fn a_reinstalled_host_has_no_old_member_and_no_settings_to_warn_of() {
         bed.ask_for("ETCD_SNAPSHOT_COUNT", "5");
         bed.live.members[2].health = Health::Dead;
         *bed.host(3) = bed.host(4).clone();
-        bed.host(3).doubt = Some("no unit is known".into());
+        bed.host(3).unknown_starter_hint = Some("no unit is known".into());
         let found = bed.findings();
         assert!(!found.contains("started again") && !found.contains("of m3 differ"), "{found}");
     }
