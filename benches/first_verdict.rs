@@ -24,7 +24,6 @@ use std::time::Instant;
 use bed::Bed;
 use on_hosts::{set_up, shell};
 use support::bed::{self, cluster, writers};
-use tokio::time::Instant;
 
 const JUMP: &str =
     r"printf 'Host 10.77.0.1? !10.77.0.15\nProxyJump 10.77.0.15\n' | cat - ssh/config >ssh/jump";
