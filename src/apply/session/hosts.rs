@@ -38,13 +38,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return self.move_data(&job).await;
         }
         let Some(script) = self.backend.hosts().by_hand(&job) else {
+            let began = self.now();
             let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
             self.backend.hosts().perform(&job, &self.progress.seen, &mut on_line).await?;
             if !job.starts() {
                 return Ok(());
             }
             self.history.last_start = Some(LastStarted::new(job.clone(), self.now()));
-            Box::pin(self.restart_if_stalled(&job)).await?;
+            Box::pin(self.restart_if_stalled(&job, began)).await?;
             return self.await_settings(&job).await;
         };
         self.note(Event::Script(&script))?;

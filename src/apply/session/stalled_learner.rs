@@ -16,8 +16,9 @@ use crate::base::url::Url;
 use crate::evidence::examination::Contact;
 use crate::plan::job::Job;
 
-/// Later after its start, etcd's own next attempt is as quick as a restart.
-const WORTHWHILE: Duration = Duration::from_secs(4);
+/// A later restart could meet etcd's own next attempt. This counts from the beginning of the start's job, because the
+/// restart's job takes as long to reach etcd.
+const WORTHWHILE: Duration = Duration::from_secs(5);
 
 /// The pause between two looks for the snapshot.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -27,13 +28,17 @@ const GRACE: Duration = Duration::from_millis(150);
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Follows the job that has just started a member. A learner has no vote and no clients, so no hook is due.
-    pub(super) async fn restart_if_stalled(&mut self, start: &Job) -> Result<(), Finding> {
+    pub(super) async fn restart_if_stalled(
+        &mut self,
+        start: &Job,
+        began: Duration,
+    ) -> Result<(), Finding> {
         let step = self.plan.steps.iter().find(|step| Some(step.id) == start.step);
         let url = start.entry.iter().flat_map(|it| &it.client_urls).find(|url| !url.is_socket());
         let (Some(step), Some(url), Some(learner)) = (step, url, &start.live) else {
             return Ok(());
         };
-        let end = self.now() + WORTHWHILE;
+        let end = began + WORTHWHILE;
         let is_due = self.plan.may_restart_learner(step)
             && start.is_new()
             && self.stalls(start, url, end).await
