@@ -19,14 +19,14 @@ mod on_hosts;
 use std::env;
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
-use std::time::Instant;
 
 use bed::Bed;
 use on_hosts::{set_up, shell};
 use support::bed::{self, cluster, writers};
+use tokio::time::Instant;
 
-const JUMP: &str =
-    r"printf 'Host 10.77.0.1? !10.77.0.15\nProxyJump 10.77.0.15\n' | cat - ssh/config >ssh/jump";
+/// The bed's own timeout is shorter than etcdplan's default.
+const JUMP: &str = r"printf 'Host 10.77.0.1? !10.77.0.15\nProxyJump 10.77.0.15\nConnectTimeout 30\n' | cat - ssh/config >ssh/jump";
 
 fn main() {
     if env::var_os("ETCDPLAN_BENCH_INSIDE").is_none() {

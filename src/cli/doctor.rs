@@ -108,7 +108,9 @@ async fn measure(
         let is_meant = named.is_none_or(|named| named.check_id(live).is_ok());
         let verdict = first_verdict(live);
         if is_meant && verdict != told {
-            verdict.iter().for_each(|line| console.note(line.clone()));
+            if let Some(line) = &verdict {
+                console.note(line.clone());
+            }
             told = verdict;
         }
     };

@@ -42,7 +42,7 @@ impl Invocation {
             && Path::new(&file).is_file()
         {
             pasteable_commands::complete(findings, &file, &self.connection_flags());
-        } else if let Some(flags) = self.from_host_flags().filter(|flags| is_shown_as_it_is(flags))
+        } else if let Some(flags) = self.flags_with_host().filter(|flags| is_shown_as_it_is(flags))
         {
             // `adopt` overwrites no file.
             let names = (1..1000).map(|number| format!("cluster-{number}.yaml"));
@@ -87,7 +87,7 @@ impl Invocation {
     }
 
     /// The flags of this invocation that lead to the cluster, if `--from-host` is among them.
-    fn from_host_flags(&self) -> Option<String> {
+    fn flags_with_host(&self) -> Option<String> {
         let is_given = !self.given("adopt", |id| id == "from_host").is_empty();
         let login = self.given("adopt", |id| ["from_host", "ssh_user", "ssh_config"].contains(&id));
         is_given.then(|| shell_words::join([login, self.connection_flags()].concat()))

@@ -192,7 +192,7 @@ fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
 /// `tests/machines/kubernetes-page` does this under a real Kubernetes.
 #[test]
 fn a_namespace_comes_back_as_before_its_deletion_began() {
-    let script = r#"
+    let script = r"
         etcdplan sandbox up --members 1
         export ETCDCTL_ENDPOINTS=https://10.0.4.11:2379
         printf 'k8s\0\377\n\6Active' | etcdctl put /registry/namespaces/shop
@@ -207,7 +207,7 @@ fn a_namespace_comes_back_as_before_its_deletion_began() {
         undelete --namespace shop --write
         etcdctl get /registry/namespaces/shop | grep -q Active
         etcdctl get /registry/a.io/carts/shop/a | grep -q intact
-    "#;
+    ";
     let output = run(&Program::all()[0], &[script]);
     assert!(output.contains("still Terminating") && output.contains("exit code 1"), "{output}");
     let written = output.lines().filter_map(|line| line.strip_prefix("wrote: \"/registry/"));

@@ -120,7 +120,7 @@ impl Reviewer<'_> {
         let is_hit = |site: &&Site| {
             site.api_server().zip(self.member_at(site)).is_some_and(|(server, member)| {
                 member.health.may_run()
-                    && self.has_step_for(member, |op| op.takes_down())
+                    && self.has_step_for(member, Op::takes_down)
                     && !self.leaves_for_good(member)
                     && self.others_of(server, member).all(|other| !other.health.may_run())
             })
@@ -153,7 +153,7 @@ impl Reviewer<'_> {
             && !self.jobs.iter().any(|job| job.starts() && job.place().host == host)
     }
 
-    fn has_step_for(&self, member: &LiveMember, is_meant: impl Fn(Op<'_>) -> bool) -> bool {
+    fn has_step_for<'s>(&'s self, member: &LiveMember, is_meant: impl Fn(Op<'s>) -> bool) -> bool {
         self.plan.steps.iter().any(|step| step.member_id == Some(member.id) && is_meant(step.op()))
     }
 

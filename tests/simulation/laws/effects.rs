@@ -275,9 +275,9 @@ impl Judge {
         }
         let has_served = world.hosts[&host_number(&at.host)].process.iter().any(|it| it.has_served);
         let mut voters = world.newest().into_iter().flat_map(|replica| replica.voters());
-        let votes = voters.any(|voter| job.live.iter().any(|live| live.id == voter.id));
+        let has_a_vote = voters.any(|voter| job.live.iter().any(|live| live.id == voter.id));
         self.require(
-            !has_served && !votes,
+            !has_served && !has_a_vote,
             Law::CheckBeforeYouStop,
             "a member that has served or votes is restarted without a step",
         );
