@@ -76,24 +76,28 @@ pub fn checkup_text(name: &str, time: &str, seen: Examination) -> String {
 
 /// What one observation shows, if a member does not serve. It advises nothing: a member without an answer may only be slow.
 pub(crate) fn first_verdict(live: &Observation) -> Option<Text> {
-    let mut unwell: Vec<_> =
-        live.members.iter().filter(|it| it.health != Health::Healthy).collect();
-    if unwell.is_empty() {
-        return None;
-    }
-    unwell.sort_by_key(|member| &member.name);
-    let states = unwell.iter().map(|member| match member.health {
-        Health::Unstarted => format!("{member} has not started"),
-        _ if member.endpoint.is_none() => format!("{member} has not answered"),
-        _ => format!("{member} is not healthy"),
-    });
-    let states = states.collect::<Vec<_>>().join(", ");
     let standing @ Standing { voters, healthy } = live.standing();
-    let quorum = if standing.has_quorum() { "a quorum" } else { "no quorum" };
-    Some(
-        format!("So far: {states}. Healthy voters: {healthy} of {voters}, which is {quorum}.")
-            .into(),
-    )
+    let answering = live.voters().filter(|voter| voter.endpoint.is_some()).count();
+    let may_elect = !standing.has_quorum() && answering >= standing.quorum();
+    let mut states = BTreeSet::new();
+    for member in &live.members {
+        states.extend(match member.health {
+            Health::Healthy => None,
+            Health::Unstarted => Some(format!("{member} has not started. ")),
+            _ if member.endpoint.is_none() => Some(format!("{member} has not answered. ")),
+            _ if may_elect => None,
+            _ => Some(format!("{member} is not healthy. ")),
+        });
+    }
+    let quorum = if may_elect {
+        format!("{answering} of {voters} voters answer, but serve no reads yet")
+    } else if states.is_empty() {
+        return None;
+    } else {
+        let article = if standing.has_quorum() { "a" } else { "no" };
+        format!("Healthy voters: {healthy} of {voters}, which is {article} quorum")
+    };
+    Some(format!("So far: {}{quorum}.", String::from_iter(states)).into())
 }
 
 impl Checkup {
@@ -330,4 +334,27 @@ fn joined(blocks: &[Vec<String>]) -> String {
 
 fn in_one_line(label: &str, finding: &Finding) -> String {
     format!("{}{}  [{}]", paint(CAUTION, label), finding.message.as_str(), finding.code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_verdict_does_not_take_an_election_for_a_lost_quorum() {
+        let verdict = |cluster: &str| {
+            let mut live: Observation = cluster.parse().unwrap();
+            for member in &mut live.members {
+                member.endpoint = member.health.may_run().then(|| member.client_urls[0].clone());
+            }
+            first_verdict(&live).unwrap_or_default().as_str().to_owned()
+        };
+        assert_eq!(verdict("voters=(m1* m2 m3)"), "");
+        assert!(verdict("voters=(m1* m2 m3!)").ends_with("2 of 3, which is a quorum."));
+        assert!(verdict("voters=(m1^ m2! m3!)").ends_with("0 of 3, which is no quorum."));
+        assert_eq!(
+            verdict("voters=(m1^ m2^ m3!)"),
+            "So far: m3 has not answered. 2 of 3 voters answer, but serve no reads yet."
+        );
+    }
 }
