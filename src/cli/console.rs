@@ -120,6 +120,13 @@ impl Console {
         write_stderr(&format!("{}\n", paint(&line.into())));
     }
 
+    /// Like [`note`](Self::note), unless a program reads standard error, and expects a failure there as one JSON document.
+    pub(super) fn early_result(self, line: impl Into<Text>) {
+        if !self.reports_json || io::stderr().is_terminal() {
+            self.note(line);
+        }
+    }
+
     /// Prints lines without styling, so that they can be copied exactly.
     pub(super) fn quote(self, lines: &str) {
         self.redraw("");

@@ -75,9 +75,11 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     };
     match (measuring.await, source) {
         (Err(why), Some(source)) if why.iter().all(hosts::may_be_outage) => {
-            // In JSON, these findings may yet become the document on standard error.
-            if let (Some(first), false) = (why.first(), console.reports_json) {
-                console.note(format!("So far: {}. Reading the hosts.", first.message.as_str()));
+            if let Some(first) = why.first() {
+                console.early_result(format!(
+                    "So far: {}. Reading the hosts.",
+                    first.message.as_str()
+                ));
             }
             let examined = source.examine(None).await?;
             let (mut verdict, evidence) =
@@ -109,7 +111,7 @@ async fn measure(
         let verdict = first_verdict(live);
         if is_meant && verdict != told {
             if let Some(line) = &verdict {
-                console.note(line.clone());
+                console.early_result(line.clone());
             }
             told = verdict;
         }

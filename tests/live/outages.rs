@@ -63,6 +63,7 @@ impl Sandbox {
         let line = format!("doctor {FILE} --hosts --no-keys --window 1s --format json");
         let output = self.desk.command(&line).output().unwrap();
         let checkup: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert!(!String::from_utf8_lossy(&output.stderr).contains("So far"));
         println!("{:#}", checkup["findings"]);
         let causes = checkup["causes"].as_array().into_iter().flatten();
         let words = causes.map(|it| format!("{} {} {}", it["members"], it["cause"], it["remedy"]));
@@ -225,7 +226,7 @@ fn a_stale_member_that_is_forced_does_not_win() {
 fn doctor_says_at_once_who_does_not_answer() {
     let sandbox = Sandbox::up(&Program::all()[0]);
     sandbox.signal(2, "-TERM");
-    let mut doctor = sandbox.desk.command(&format!("doctor {FILE} --window 10m --format json"));
+    let mut doctor = sandbox.desk.command(&format!("doctor {FILE} --window 10m"));
     let mut doctor = doctor.stderr(Stdio::piped()).spawn().unwrap();
     let first = BufReader::new(doctor.stderr.take().unwrap()).lines().next().unwrap().unwrap();
     assert!(doctor.try_wait().unwrap().is_none(), "{first}");
