@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::base::json::is_default;
 use crate::base::url::Urls;
 use crate::cluster::member::Name;
-use crate::evidence::hosts::{ManifestState, Site, Sites, kubeadm};
+use crate::evidence::hosts::{ManifestState, Site, Sites};
 
 /// An API server that stores its objects in the member on its host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -52,7 +52,7 @@ pub struct ControlPlane {
 impl ApiServer {
     /// The command that restarts the static pods with these `files` on its host.
     pub(crate) fn restart_command(&self, files: &str) -> String {
-        kubeadm::restart_pods(self.manifests.first().map_or("", String::as_str), files)
+        restart_pods(self.manifests.first().map_or("", String::as_str), files)
     }
 
     /// Says that this API server is stopped, and how to start it.
@@ -78,6 +78,15 @@ impl Site {
     pub(crate) fn api_server(&self) -> Option<&ApiServer> {
         self.facts().ok()?.api_server.as_ref()
     }
+}
+
+/// The command that restarts the static pods whose `files` are beside `manifest`. `pkill` would also hit ordinary pods
+/// with such programs. The kubelet ignores a subfolder, and looks for changes at least every 20 s.
+pub(super) fn restart_pods(manifest: &str, files: &str) -> String {
+    let folder = shell_words::quote(manifest.rsplit_once('/').unwrap_or_default().0);
+    let script =
+        format!("cd {folder} && mkdir -p .off && mv {files} .off && sleep 20 && mv .off/* .");
+    shell_words::join(["sudo", "sh", "-c", &script])
 }
 
 impl Sites {

@@ -6,6 +6,7 @@ use std::mem::take;
 use crate::base::finding::Finding;
 use crate::base::help::{Help, Part, Remedy, THEN};
 use crate::base::text::Text;
+use crate::evidence::hosts::api_server::restart_pods;
 use crate::evidence::hosts::{HostFacts, Sites, Supervisor};
 
 const API_CLIENT: &str = "apiserver-etcd-client";
@@ -73,15 +74,6 @@ impl Sites {
             }
         }
     }
-}
-
-/// The command that restarts the static pods whose `files` are beside `manifest`. `pkill` would also hit ordinary pods
-/// with such programs. The kubelet ignores a subfolder, and looks for changes at least every 20 s.
-pub(super) fn restart_pods(manifest: &str, files: &str) -> String {
-    let folder = shell_words::quote(manifest.rsplit_once('/').unwrap_or_default().0);
-    let script =
-        format!("cd {folder} && mkdir -p .off && mv {files} .off && sleep 20 && mv .off/* .");
-    shell_words::join(["sudo", "sh", "-c", &script])
 }
 
 /// `kubeadm certs renew` takes one name. If the API server's certificate ends together with etcd's, then so do the others
