@@ -75,7 +75,7 @@ fn etcd_is_asked_about_its_settings_before_a_member_stops() {
     for etcd in Program::all() {
         let sandbox = Sandbox { desk: Desk::new(&etcd) };
         sandbox.desk.start_sandbox(1);
-        sandbox.set("ETCD_LISTEN_METRICS_URLS", "http://metrics.invalid:2381");
+        sandbox.set("ETCD_LISTEN_METRICS_URLS", "http://[fe80::1%25lo]:2381");
         let told = sandbox.apply("--restart all --allow-outage", 3);
         assert!(told.contains("E0512") && told.contains("expected IP in URL"), "{told}");
         sandbox.etcdctl("3", 0, "put still serves");
