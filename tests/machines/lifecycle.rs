@@ -121,7 +121,9 @@ fn the_quota_is_raised(layout: &Layout, members: &[usize]) {
     for (&host, (started_before, file)) in members.iter().zip(before) {
         assert_eq!(quota(host), RAISED_QUOTA);
         assert!(started(host) > started_before);
-        assert_eq!(layout.settings(host), HostFile { text: file.text.replace(&old, &new), ..file });
+        // The restart also puts back the startup probe of a pod that has joined.
+        let text = file.text.replace(&old, &new).replace("Threshold: 8640", "Threshold: 24");
+        assert_eq!(layout.settings(host), HostFile { text, ..file });
     }
 }
 
