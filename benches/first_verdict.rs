@@ -28,6 +28,9 @@ use tokio::time::Instant;
 /// The bed's own timeout is shorter than etcdplan's default.
 const JUMP: &str = r"printf 'Host 10.77.0.1? !10.77.0.15\nProxyJump 10.77.0.15\nConnectTimeout 30\n' | cat - ssh/config >ssh/jump";
 
+/// Behind a router, no failure of ARP tells that h2 is off.
+const NO_ARP: &str = "ip neigh replace 10.77.0.12 lladdr 02:00:00:00:00:99 nud permanent $(ip route get 10.77.0.12 | grep -o 'dev [^ ]*')";
+
 fn main() {
     if env::var_os("ETCDPLAN_BENCH_INSIDE").is_none() {
         let bed = Bed::boot("first-verdict", "debian");
@@ -38,6 +41,9 @@ fn main() {
     bed::run(2, "kill -STOP $(pidof etcd)");
     measure("a frozen member", "-f bed.yaml");
     bed::cut(2);
+    for host in [1, 3, 5] {
+        bed::run(host, NO_ARP);
+    }
     measure("a host is off", "--from-host 10.77.0.11 --ssh-config ssh/jump");
 }
 

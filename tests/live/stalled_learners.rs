@@ -29,7 +29,10 @@ async fn the_data_agrees_after_the_restart() {
         writers.verify(&desk.client_url(2)).await;
         desk.run(&format!("status {FILE} --check-data"), 0);
 
-        // The released type keeps only what the plans of earlier releases have.
+        // The released type keeps only what the plans of earlier releases have, and takes no policy that is newer.
+        let path = desk.folder.path().join("sandbox/topology.yaml");
+        let file = fs::read_to_string(&path).unwrap();
+        fs::write(path, file.replace("syncSettings: true", "syncSettings: false")).unwrap();
         desk.run(&format!("plan {FILE} --replace infra2 -o plan.json"), 0);
         let path = desk.folder.path().join("plan.json");
         let older = Plan::from_json(&fs::read_to_string(&path).unwrap()).unwrap();
