@@ -100,7 +100,7 @@ const ON_A_UNIT: &[Incident] = &[
         "restored-by-hand",
         "otherCluster",
         "systemctl stop etcd; etcdctl_h1 snapshot save /root/saved; rm -r $DATA/member
-         etcdutl snapshot restore /root/saved --data-dir /root/new; mv /root/new/member $DATA; chown -R etcd $DATA/; restart",
+         $(command -v etcdutl || echo etcdctl) snapshot restore /root/saved --data-dir /root/new; mv /root/new/member $DATA; chown -R etcd $DATA/; restart",
         "",
     ),
     Incident { hosts: &[1, 2, 3], ..on_h2("all-stopped", "stopped", "systemctl stop etcd", "") },
