@@ -50,7 +50,7 @@ pub(super) fn run(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>>
         Some(BackupCommand::Verify(asked)) => {
             block_on(until_interrupted(verify::run(asked, args, console)))
         }
-        None if [&args.dir, &args.out].into_iter().flatten().any(|path| path == "-") => {
+        None if [&args.dir, &args.out].into_iter().flatten().any(|path| path == Path::new("-")) => {
             block_on(stream(args, console))
         }
         None => block_on(until_interrupted(save(args, console))),

@@ -47,7 +47,8 @@ impl Cluster {
         if file.exists() {
             return Err(io::Error::from(io::ErrorKind::AlreadyExists).into());
         }
-        let folder = file.parent().filter(|folder| *folder != "").unwrap_or(Path::new("."));
+        let folder =
+            file.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
         fs::create_dir_all(folder)?;
         // The temporary file is readable only by its owner, and is deleted if the backup fails.
         let partial = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
