@@ -7,6 +7,7 @@
 
 mod alarms;
 mod answers;
+mod ask_member;
 mod backup;
 mod certificates;
 mod compare_data;

@@ -1,51 +1,26 @@
 //! Observes a cluster once: queries all members concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::pending;
-use std::time::Duration;
 
-use etcd_client::proto::{PbMember, PbStatusResponse};
-use etcd_client::{Client, Error, GetOptions, MemberListResponse};
+use etcd_client::Client;
+use etcd_client::proto::PbMember;
 use futures_util::future::{join, join_all};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::answers::{Answer, Answers};
-use super::connect::Encoding;
-use super::endpoint_error::{EndpointError, no_connection, not_etcd, rejected};
-use super::login::is_auth_error;
-use super::metrics::{Metrics, NO_LEADER};
+use super::ask_member::listed;
+use super::endpoint_error::EndpointError;
+use super::metrics::Metrics;
 use super::network::Port;
-use super::{Cluster, Settings, error_message, interpret, timeouts, with_timeout};
+use super::{Cluster, Settings, interpret, timeouts};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
-use crate::base::version::Version;
-use crate::cluster::member::{ClusterId, Health, MemberId, Role};
-use crate::cluster::observation::{LastApply, LiveMember, Observation};
+use crate::cluster::member::{ClusterId, Health, MemberId};
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::databases::{Database, Databases};
 use crate::evidence::debug_log;
-use crate::evidence::intent::LAST_APPLY_KEY;
 use crate::evidence::links::BrokenLink;
-
-/// A member that answers within this time is on the local network, where compressing the metrics page takes
-/// longer than sending it. For a distant member, compression saves three round trips.
-const NEAR: Duration = Duration::from_millis(10);
-
-/// How often a survivor is asked for its leader while a read hangs.
-const LEADER_POLL: Duration = Duration::from_millis(50);
-
-/// The outcome of reading the record of the last apply from one member.
-pub(super) struct ReadOutcome {
-    /// The member served the read through its leader.
-    pub(super) is_linearizable: bool,
-    last_apply: Option<LastApply>,
-}
-
-/// The answers that only a voter gives.
-struct VoterAnswer {
-    read: ReadOutcome,
-    list: Result<MemberListResponse, Error>,
-}
 
 impl Cluster {
     /// Observes the whole cluster once, without writing to it.
@@ -198,176 +173,6 @@ impl Cluster {
             });
         join_all(questions).await.into_iter().collect()
     }
-
-    async fn ask_member(&self, endpoint: &Url) -> Result<Answer, EndpointError> {
-        if self.silent.is_silent(endpoint).await {
-            return Err(no_connection(endpoint));
-        }
-        let mut status = Box::pin(self.timed_status(endpoint));
-        let early = timeout(NEAR, &mut status).await.ok();
-        let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
-        let queried = async {
-            let status = if let Some(early) = early { early? } else { status.await? };
-            let leaderless = tokio::select! {
-                biased;
-                answer = Box::pin(self.ask_voter(endpoint, &status)) => return Ok((answer, status.clone())),
-                later = Box::pin(self.loss_of_leader(endpoint, &status)) => later,
-            };
-            Ok((Box::pin(self.ask_voter(endpoint, &leaderless)).await, leaderless))
-        };
-        // Fetch the metrics concurrently: they take longer than all other requests together.
-        let (mut metrics, queried) = join(self.metrics(endpoint, encoding), queried).await;
-        if metrics.is_none()
-            && queried.as_ref().is_err_and(|error| is_auth_error(&error_message(error)))
-        {
-            // The metrics page can replace the status, so try it once more. If the page is merely slow, report
-            // the timeout and not a missing permission.
-            let again = with_timeout(self.limit(endpoint), async {
-                Ok(self.read_metrics(endpoint, encoding).await)
-            });
-            match again.await {
-                Ok(page) => metrics = page,
-                Err(late) => return Err(self.explain(endpoint, &late).await),
-            }
-        }
-        let (queried, status) = match queried {
-            Ok(queried) => queried,
-            Err(error) => match self.public_status(endpoint, metrics.as_ref(), &error).await {
-                Some(status) => {
-                    // The page is now the only source of this member's raft index, so do not cache it.
-                    self.state().pages.remove(endpoint);
-                    self.ask_by_page(endpoint, status).await
-                }
-                None => return Err(self.explain_status(endpoint, &error, metrics.as_ref()).await),
-            },
-        };
-        let from = status.header.unwrap_or_default();
-        // Behind a load balancer, the page may come from a different member.
-        let is_page_of = |page: &Metrics, id| page.owner().is_none_or(|owner| owner.0 == id);
-        let metrics = metrics.filter(|page| is_page_of(page, from.member_id));
-        let mut answer = Answer { from, status, metrics, ..Answer::default() };
-        let past = &self.settings.lost;
-        let is_lost = past.member(MemberId(from.member_id)).is_some();
-        if is_lost {
-            // A member that denies us access reveals its member id, but not its cluster id.
-            answer.from.cluster_id = from.cluster_id.max(past.cluster_id.0);
-            answer.members = past.members.iter().map(listed).collect();
-        }
-        let Some(VoterAnswer { read, list }) = queried else { return Ok(answer) };
-        answer.reads = read.is_linearizable;
-        answer.last_apply = read.last_apply;
-        match list {
-            // No member has id 0. A gRPC proxy lists itself with that id.
-            Ok(list) if list.0.members.iter().any(|member| member.id == 0) => Err(rejected(
-                not_etcd(endpoint).detail("it is a gRPC proxy in front of the members"),
-            )),
-            Ok(list) => {
-                answer.from = list.0.header.unwrap_or_default();
-                answer.metrics =
-                    answer.metrics.filter(|page| is_page_of(page, answer.from.member_id));
-                answer.members = list.0.members;
-                Ok(answer)
-            }
-            // Logins are impossible without a leader.
-            Err(_) if is_lost && self.is_logged_out(endpoint) => Ok(answer),
-            Err(error) => Err(self.explain(endpoint, &error).await),
-        }
-    }
-
-    /// Just after a quorum is lost, a survivor still names a leader, and a read hangs until its timeout. Returns the
-    /// status in which the survivor itself reports that loss. In any other cluster, the read waits out an election.
-    async fn loss_of_leader(&self, endpoint: &Url, first: &PbStatusResponse) -> PbStatusResponse {
-        if self.settings.lost.members.is_empty() || !has_leader(first) {
-            return pending().await;
-        }
-        loop {
-            sleep(LEADER_POLL).await;
-            if let Ok(status) = self.status(endpoint).await
-                && !has_leader(&status)
-            {
-                return status;
-            }
-        }
-    }
-
-    /// Asks for the status, and records how long the answer took.
-    async fn timed_status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
-        let began = Instant::now();
-        let status = self.status(endpoint).await;
-        if status.as_ref().err().is_none_or(|error| is_auth_error(&error_message(error))) {
-            self.state().patience.record_answer(endpoint, began.elapsed());
-        }
-        status
-    }
-
-    pub(super) async fn status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
-        let status = async |mut client: Client| client.status().await;
-        Ok(self.ask(endpoint, self.limit(endpoint), status).await?.0)
-    }
-
-    /// Sends a read, and then asks for the member list. A learner serves neither.
-    async fn ask_voter(&self, endpoint: &Url, status: &PbStatusResponse) -> Option<VoterAnswer> {
-        if status.is_learner {
-            return None;
-        }
-        // Without a leader, a linearizable read would take seconds and then fail.
-        let read = self.read(endpoint, has_leader(status)).await;
-        let list = async |mut client: Client| client.member_list().await;
-        Some(VoterAnswer { read, list: self.ask(endpoint, self.limit(endpoint), list).await })
-    }
-
-    /// Like [`Self::ask_voter`], for a status that was built from the metrics. Before 3.6 the metrics miss a
-    /// change of role that arrived in a snapshot, so the member's response decides whether it is a learner.
-    async fn ask_by_page(
-        &self,
-        endpoint: &Url,
-        mut status: PbStatusResponse,
-    ) -> (Option<VoterAnswer>, PbStatusResponse) {
-        status.is_learner &=
-            status.version.parse().is_ok_and(|version: Version| version >= Version::new(3, 6, 0));
-        let mut voter_answer = self.ask_voter(endpoint, &status).await;
-        let is_refused = |error: &Error| error_message(error).contains("not supported for learner");
-        voter_answer.take_if(|voter_answer| voter_answer.list.as_ref().is_err_and(is_refused));
-        status.is_learner = voter_answer.is_none();
-        (voter_answer, status)
-    }
-
-    /// Builds a status from the pages that need no login, if the user lacks permission for `Status`.
-    async fn public_status(
-        &self,
-        endpoint: &Url,
-        metrics: Option<&Metrics>,
-        refusal: &Error,
-    ) -> Option<PbStatusResponse> {
-        let mut status = metrics?.status().filter(|_| is_auth_error(&error_message(refusal)))?;
-        // `{"health":"false","reason":"ALARM NOSPACE"}`
-        let health =
-            self.connector.page(endpoint, "/health", Encoding::Identity).await.unwrap_or_default();
-        let alarms = ["NOSPACE", "CORRUPT"].into_iter().filter(|alarm| health.contains(alarm));
-        status.errors.extend(alarms.map(|alarm| format!("alarm:{alarm}")));
-        Some(status)
-    }
-
-    /// Reads the record of the last apply: through the leader, or without one from the member's own data.
-    pub(super) async fn read(&self, endpoint: &Url, has_leader: bool) -> ReadOutcome {
-        let own = (!has_leader).then(|| GetOptions::new().with_serializable());
-        let read = async |mut client: Client| client.get(LAST_APPLY_KEY, own.clone()).await;
-        match self.ask(endpoint, self.limit(endpoint), read).await {
-            Ok(found) => {
-                let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));
-                ReadOutcome { is_linearizable: has_leader, last_apply: note.and_then(Result::ok) }
-            }
-            // etcd checks permissions after linearizing the read, so a denial also proves a quorum.
-            Err(error) => ReadOutcome {
-                is_linearizable: has_leader && is_auth_error(&error_message(&error)),
-                last_apply: None,
-            },
-        }
-    }
-}
-
-fn has_leader(status: &PbStatusResponse) -> bool {
-    !status.errors.iter().any(|error| error.contains(NO_LEADER))
 }
 
 /// Logs each endpoint from which the observation has taken nothing.
@@ -392,17 +197,6 @@ fn is_late(answer: &Result<Answer, EndpointError>) -> bool {
     match answer {
         Ok(answer) => !answer.reads && !answer.status.is_learner,
         Err(error) => error.is_unanswered(),
-    }
-}
-
-/// Converts a member to etcd's format, for survivors of a lost cluster that cannot return a member list.
-fn listed(member: &LiveMember) -> PbMember {
-    PbMember {
-        id: member.id.0,
-        name: member.name.as_deref().unwrap_or_default().to_owned(),
-        peer_ur_ls: member.peer_urls.to_strings(),
-        client_ur_ls: member.client_urls.to_strings(),
-        is_learner: member.role == Role::Learner,
     }
 }
 
