@@ -13,6 +13,7 @@ mod hosts;
 mod install_hook;
 mod last_apply_record;
 mod moves;
+mod observe;
 mod preparations;
 mod reboot;
 mod settings;
@@ -31,18 +32,17 @@ use crate::apply::run_loop::{AfterChores, Environment, run_plan};
 use crate::apply::{Event, Look, RunOptions};
 use crate::backend::journal::Fact;
 use crate::backend::{Backend, Call, Clock as _, Etcd as _, HostOperations as _, JournalLine};
-use crate::base::finding::{Finding, code};
+use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::action::Action;
+use crate::cluster::action::{Action, MemberCall};
 use crate::cluster::member::{ClusterId, Name};
-use crate::cluster::model::{self, ClusterModel};
+use crate::cluster::model::{self};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Channel, Op};
 use crate::plan::assumed_health;
 use crate::plan::document::Document;
 use crate::plan::preparation::Prepared;
 use crate::plan::progress::Progress;
-use crate::plan::purpose::Purpose;
 
 use aftermath::Aftermath;
 use chores::{Chore, ChoreState};
@@ -328,11 +328,22 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     async fn perform(&mut self, action: &Action) -> Result<(), Finding> {
         match action.op() {
-            Op::AddLearner { .. }
-            | Op::Promote
-            | Op::MoveLeader { .. }
-            | Op::UpdatePeerUrls { .. }
-            | Op::Remove => self.change_members(action).await,
+            Op::AddLearner { peer_urls } => {
+                self.change_members(
+                    action,
+                    &MemberCall::AddLearner { peer_urls: peer_urls.clone() },
+                )
+                .await
+            }
+            Op::UpdatePeerUrls { peer_urls } => {
+                let call = MemberCall::UpdatePeerUrls { peer_urls: peer_urls.clone() };
+                self.change_members(action, &call).await
+            }
+            Op::MoveLeader { to } => {
+                self.change_members(action, &MemberCall::MoveLeader { to: to.clone() }).await
+            }
+            Op::Promote => self.change_members(action, &MemberCall::Promote).await,
+            Op::Remove => self.change_members(action, &MemberCall::Remove).await,
             Op::Reboot { .. } => Box::pin(self.reboot(action)).await,
             Op::Start { .. }
             | Op::Stop { .. }
@@ -357,69 +368,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     /// Sends a call of etcd's membership API.
-    async fn change_members(&mut self, action: &Action) -> Result<(), Finding> {
-        let call = action.membership_call().ok_or_else(|| {
-            Finding::error("E0426", format!("{} is not a membership call", action.doing()))
-        })?;
+    async fn change_members(&mut self, action: &Action, call: &MemberCall) -> Result<(), Finding> {
         let mut seen = self.progress.seen.clone();
         // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
         if self.plan.disarms_corruption() {
             seen.disturbances.remove(&Disturbance::Corrupt);
         }
         self.etcd.call(action, Call::Members(call, self.plan), &seen).await
-    }
-
-    /// Observes the cluster while this run holds the lock.
-    async fn observe_with_lock(&mut self) -> Result<ClusterModel, Vec<Finding>> {
-        let mut cluster = self.lock_and_observe().await?;
-        if self.lacks_lock(&cluster) {
-            cluster = self.lock_and_observe().await?;
-        }
-        if self.lacks_lock(&cluster) {
-            return Err(Finding::not_yet(
-                "E0441",
-                "the quorum is back, and the lock is not taken yet",
-            )
-            .into());
-        }
-        if self.plan.purpose() == Purpose::Recovery && self.etcd.awaits_silence() {
-            let message = "checking that the lost members send nothing to the survivors";
-            return Err(Finding::not_yet(code::MAY_HAVE_QUORUM, message).into());
-        }
-        Ok(self.progress.check_age(cluster)?)
-    }
-
-    async fn lock_and_observe(&mut self) -> Result<ClusterModel, Vec<Finding>> {
-        if let Err(no_lock) = self.hold_lock().await
-            && !self.continues_outage().await
-        {
-            if !self.lock.is_held() {
-                return Err(self.with_way_to_quorum(no_lock).await.into());
-            }
-            // The last action may have ended the quorum, without which no lock is renewed or taken. It may also have
-            // given the members other URLs, which the renewal learns from an observation.
-            let look = self.etcd.look().await;
-            if look.is_err() && !self.plan.limits.allow_outage {
-                return Err(no_lock.into());
-            }
-            let cluster = self.progress.observe(look);
-            return if self.can_lock() { Err(no_lock.into()) } else { cluster };
-        }
-        let look = self.etcd.look().await;
-        if let Ok(seen) = &look
-            && self.record.must_be_read(seen)
-        {
-            self.read_intent(seen).await?;
-        }
-        if let Ok(seen) = &look {
-            self.chores.conversions.note(seen);
-            self.history.members_at_start.get_or_insert_with(|| seen.members.clone());
-            if seen.leader.is_some() {
-                let found = || seen.disturbances.keys().copied().collect();
-                self.history.first_disturbances.entry(seen.cluster_id).or_insert_with(found);
-            }
-        }
-        self.progress.observe(look)
     }
 
     /// Shows a line to the operator.

@@ -1,0 +1,63 @@
+//! The observations of a run, which count only while it holds the lock.
+
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::backend::{Backend, Etcd as _};
+use crate::base::finding::{Finding, code};
+use crate::cluster::model::ClusterModel;
+use crate::plan::purpose::Purpose;
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Observes the cluster while this run holds the lock.
+    pub(super) async fn observe_with_lock(&mut self) -> Result<ClusterModel, Vec<Finding>> {
+        let mut cluster = self.lock_and_observe().await?;
+        if self.lacks_lock(&cluster) {
+            cluster = self.lock_and_observe().await?;
+        }
+        if self.lacks_lock(&cluster) {
+            return Err(Finding::not_yet(
+                "E0441",
+                "the quorum is back, and the lock is not taken yet",
+            )
+            .into());
+        }
+        if self.plan.purpose() == Purpose::Recovery && self.etcd.awaits_silence() {
+            let message = "checking that the lost members send nothing to the survivors";
+            return Err(Finding::not_yet(code::MAY_HAVE_QUORUM, message).into());
+        }
+        Ok(self.progress.check_age(cluster)?)
+    }
+
+    async fn lock_and_observe(&mut self) -> Result<ClusterModel, Vec<Finding>> {
+        if let Err(no_lock) = self.hold_lock().await
+            && !self.continues_outage().await
+        {
+            if !self.lock.is_held() {
+                return Err(self.with_way_to_quorum(no_lock).await.into());
+            }
+            // The last action may have ended the quorum, without which no lock is renewed or taken. It may also have
+            // given the members other URLs, which the renewal learns from an observation.
+            let look = self.etcd.look().await;
+            if look.is_err() && !self.plan.limits.allow_outage {
+                return Err(no_lock.into());
+            }
+            let cluster = self.progress.observe(look);
+            return if self.can_lock() { Err(no_lock.into()) } else { cluster };
+        }
+        let look = self.etcd.look().await;
+        if let Ok(seen) = &look
+            && self.record.must_be_read(seen)
+        {
+            self.read_intent(seen).await?;
+        }
+        if let Ok(seen) = &look {
+            self.chores.conversions.note(seen);
+            self.history.members_at_start.get_or_insert_with(|| seen.members.clone());
+            if seen.leader.is_some() {
+                let found = || seen.disturbances.keys().copied().collect();
+                self.history.first_disturbances.entry(seen.cluster_id).or_insert_with(found);
+            }
+        }
+        self.progress.observe(look)
+    }
+}
