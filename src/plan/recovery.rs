@@ -65,7 +65,7 @@ pub(super) fn propose(
     second_cluster(&survey.disks)?;
     let serving = roll_back::cluster_to_give_up(&roster).filter(|_| may_roll_back);
     check(&[if serving.is_some() { a_majority_is_out_of_reach } else { a_quorum_lives }], &roster)?;
-    draft.plan.base = roster.observation(false);
+    draft.plan.base = roll_back::as_it_serves(roster.observation(false), serving);
     backup::check_is_own(&roster, serving.is_some())?;
     check(&[data_is_of_another_cluster], &roster)?;
     check(ALWAYS, &roster)?;

@@ -8,6 +8,16 @@ impl Plan {
     /// The client URLs that the plan adds, and those that it removes.
     pub fn endpoints(&self) -> (Urls, Urls) {
         let now = self.base.members.iter().flat_map(|live| &live.client_urls);
+        // A disk may list a member without its client URLs. That does not make them new.
+        let unknown = self
+            .base
+            .members
+            .iter()
+            .filter(|live| live.name.is_some() && live.client_urls.is_empty());
+        let stay = unknown.filter_map(|live| {
+            self.topology.members.iter().find(|wanted| wanted.peer_urls == live.peer_urls)
+        });
+        let now = now.chain(stay.flat_map(|wanted| &wanted.client_urls));
         let then = self.topology.members.iter().flat_map(|wanted| &wanted.client_urls);
         let (now, then): (Vec<&Url>, Vec<&Url>) = (now.collect(), then.collect());
         let without = |urls: &[&Url], others: &[&Url]| -> Urls {

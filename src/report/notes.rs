@@ -21,8 +21,10 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
     // That warning says the same as the outlook, and names the steps.
     let is_warned = plan.findings.iter().any(|finding| finding.code == NO_SPARE_VOTER);
     Some(match plan.purpose() {
-        Purpose::Bootstrap => format!("{steps}. They create a new, empty cluster."),
-        Purpose::Destroy => format!("{steps}. They stop the cluster for good, and delete no data."),
+        Purpose::Bootstrap => format!("{steps}. The plan creates a new, empty cluster."),
+        Purpose::Destroy => {
+            format!("{steps}. The plan stops the cluster for good, and deletes no data.")
+        }
         _ if plan.summary.min_can_lose == 0 && is_warned => step_count(plan.summary),
         _ => outlook(plan.summary),
     })

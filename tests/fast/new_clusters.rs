@@ -9,6 +9,7 @@ use etcdplan::recovery::{check_disks, recover};
 use etcdplan::sim::notation::split_logs;
 use etcdplan::survey::{Backup, Disk, DiskState, ListedMember, Survey};
 use etcdplan::topology::{DriverKind, SettingsPolicy, Topology};
+use etcdplan::url::Urls;
 
 use crate::recovery::same_as;
 
@@ -76,6 +77,21 @@ fn a_roll_back_gives_up_a_minority_at_most() {
         let refusal = roll_back(left, &["m2", "m3"], true).findings[0].to_string();
         assert!(refusal.starts_with("E0480: a roll-back must stop a majority"), "{refusal}");
     }
+}
+
+#[test]
+fn a_refused_roll_back_shows_the_members_as_they_serve() {
+    let plan = roll_back("voters=(m1*@15 m2@15 m3!)", &[], true);
+    assert!(!plan.applyable && plan.base.leader.is_some());
+    assert_eq!(plan.base.standing().healthy, 2);
+}
+
+#[test]
+fn client_urls_that_no_disk_lists_are_not_new() {
+    let plan = roll_back_with("voters=(m1-@15 m2% m3%)", &["m2", "m3"], false, |_| {});
+    let mut plan = Plan::clone(&plan);
+    plan.base.members[2].client_urls = Urls::default();
+    assert_eq!(plan.endpoints(), (Urls::default(), Urls::default()));
 }
 
 #[test]

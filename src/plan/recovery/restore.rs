@@ -45,9 +45,7 @@ pub(super) fn propose(
     let returning = roster.members.iter().filter(|entry| may_return(entry));
     let ids = returning.filter_map(|entry| Some(entry.listed.as_ref()?.id));
     assumed_health::dead_if_supervised(&mut plan.base, &ids.collect());
-    if let Some(live) = serving {
-        plan.base = roll_back::as_it_serves(plan.base.clone(), live);
-    }
+    plan.base = roll_back::as_it_serves(plan.base.clone(), serving);
     let mut wanted = plan.topology.clone();
     let left_out = leave_out(&mut wanted, roster, &seed.name);
     plan.changes = changes(roster, |entry| match (wanted.member(&entry.name), &entry.listed) {

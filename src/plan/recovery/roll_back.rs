@@ -40,8 +40,9 @@ pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     .into()
 }
 
-/// The plan's cluster, with the health that its members really have.
-pub(super) fn as_it_serves(mut base: Observation, live: &Observation) -> Observation {
+/// The plan's cluster, with the health that its members really have if it still serves.
+pub(super) fn as_it_serves(mut base: Observation, serving: Option<&Observation>) -> Observation {
+    let Some(live) = serving else { return base };
     for member in base.members.iter_mut().filter(|member| member.health.may_run()) {
         if let Some(now) = live.member(member.id).filter(|now| now.health == Health::Healthy) {
             (member.health, member.role, member.version) = (now.health, now.role, now.version);
