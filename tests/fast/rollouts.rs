@@ -156,7 +156,7 @@ fn a_job_for_each_environment_keeps_the_invariants() {
 }
 
 #[test]
-#[ignore = "many: it needs a release build"]
+#[ignore = "many: it needs an optimized build"]
 fn two_mishaps_keep_the_invariants() {
     assert_holds(ONE_JOB, 2);
     assert_holds(TWO_JOBS, 2);

@@ -115,7 +115,7 @@ fn fixed_seeds_keep_the_laws() {
 }
 
 #[test]
-#[ignore = "many: it needs a release build"]
+#[ignore = "many: it needs an optimized build"]
 fn many_lives_keep_the_laws() {
     let seeds = seeds_from_environment(0..100_000);
     let seeds = seeds.step_by(env::var("STEP").map_or(1, |step| step.parse().unwrap()));

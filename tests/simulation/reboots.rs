@@ -61,7 +61,7 @@ fn each_host_boots_once_wherever_the_run_is_killed() {
 }
 
 #[test]
-#[ignore = "many: it needs a release build"]
+#[ignore = "many: it needs an optimized build"]
 fn each_host_boots_once_in_many_accidents() {
     for moment in moments("before").chain(moments("after")) {
         // The change of a second operator takes the place of the reboots.
