@@ -41,6 +41,13 @@ impl Bed {
         bed
     }
 
+    /// Saves the CPU time of ssh's default key exchange. A benchmark must pay it, as users do.
+    pub fn use_cheap_logins(&self) {
+        let config = self.folder.join("ssh/config");
+        let cheap = fs::read_to_string(&config).unwrap() + "KexAlgorithms curve25519-sha256\n";
+        fs::write(config, cheap).unwrap();
+    }
+
     /// A command that runs this program again, on the hosts' network.
     pub fn enter(&self) -> Command {
         let mut command = script("hosts", &self.folder);
