@@ -73,7 +73,12 @@ pub(super) fn a_setting_that_stops_etcd_is_corrected() {
         let (said, told) = etcdplan(&["apply", "-f", &file, "--sync-settings", "--yes"], status);
         said + &told
     };
-    assert!(sync("ETCD_SNAPSHOT_COUNT: many", 3).contains("invalid value"));
+    assert!(sync("ETCD_SNAPSHOT_COUNT: many", 3).contains("E0528"));
+    // No rule knows this mistake, so the host's etcd must find it.
+    assert!(
+        sync("ETCD_LISTEN_METRICS_URLS: 'http://[fe80::1%25lo]:2381'", 3)
+            .contains("expected IP in URL")
+    );
     assert!(sync("ETCD_AUTO_COMPACTION_MODE: daily", 5).contains("auto-compaction-mode"));
     assert!(sync("ETCD_AUTO_COMPACTION_MODE: ''", 0).contains("0 added, 1 changed"));
 }
