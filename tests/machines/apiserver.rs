@@ -20,7 +20,7 @@ const MAPS: &str = "/api/v1/namespaces/kube-public/configmaps";
 /// One watch, which is never resumed, sees each created object exactly once and in order.
 pub(crate) fn run(_: &Layout) {
     operator::adopt();
-    static_pods(&["apiserver", "5", &[1, 2, 3].map(endpoint).join(",")]);
+    start();
     wait_for("the apiserver", || create("first").then_some(()));
     let mut watch = Watch::start();
     watch.until("first");
@@ -52,7 +52,7 @@ pub(crate) fn run(_: &Layout) {
 /// The same process has its objects, takes new ones, and shows them to a watch.
 pub(crate) fn continues_after_a_recovery(_: &Layout) {
     operator::adopt();
-    static_pods(&["apiserver", "5", &[1, 2, 3].map(endpoint).join(",")]);
+    start();
     wait_for("the apiserver", || create("before").then_some(()));
     let process = || bed::run(5, "pgrep -x kube-apiserver");
     let before = process();
@@ -77,7 +77,7 @@ pub(crate) fn continues_after_a_recovery(_: &Layout) {
 /// `doctor` finds the keys and bytes that etcdctl finds, for every prefix that it lists.
 pub(crate) fn keys_are_counted(_: &Layout) {
     operator::adopt();
-    static_pods(&["apiserver", "5", &[1, 2, 3].map(endpoint).join(",")]);
+    start();
     wait_for("the apiserver", || create("first").then_some(()));
     for n in 0..200 {
         let event = format!(
@@ -113,6 +113,14 @@ pub(crate) fn keys_are_counted(_: &Layout) {
         prefixes.len(),
         keys["total"]["keys"]
     );
+}
+
+/// The apiserver takes writes before it is ready, but exits if etcd fails in that time.
+fn start() {
+    static_pods(&["apiserver", "5", &[1, 2, 3].map(endpoint).join(",")]);
+    wait_for("a ready apiserver", || {
+        curl("/readyz").output().ok().filter(|it| it.status.success())
+    });
 }
 
 /// Creates objects without retries. Returns the acknowledged names, and the number of failures.
