@@ -166,6 +166,17 @@ fn a_check_that_fails_without_a_word_does_not_pass() {
     assert_eq!(said, "problem mute the check mute could not run\n");
 }
 
+#[test]
+fn systemd_does_not_hide_why_etcd_has_exited() {
+    let script = include_str!("../../../src/machines/shell/start/retry_and_report.sh");
+    let cause = "auth: invalid auth options\n\
+                 etcd.service: Main process exited, code=exited, status=1/FAILURE\n";
+    let rest = "etcd.service: Failed with result 'exit-code'.\nFailed to start etcd.service.\n\
+                etcd.service: Consumed 1.2s CPU time.\n";
+    let (said, _) = run("sh", &["-es"], &format!("{script}last_words <<END\n{cause}{rest}END\n"));
+    assert_eq!(said, cause);
+}
+
 /// `0.0.0.0` is the default for a host name, and must not take the place of an address that the host has.
 #[test]
 fn a_script_keeps_the_address_that_etcd_listens_on() {

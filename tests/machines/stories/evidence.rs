@@ -66,7 +66,7 @@ pub(super) fn a_restart_without_its_settings_is_no_success() {
     run(3, &format!("rm {drop_in}; systemctl daemon-reload"));
 }
 
-/// etcd takes any text for this flag, and only then finds that it has no such mode.
+/// etcd takes any text for `--auth-token`, and only then finds that it has no such type.
 pub(super) fn a_setting_that_stops_etcd_is_corrected() {
     let sync = |setting: &str, status| {
         let file = variant(&format!("host: {{ env: {{ {setting} }} }}"));
@@ -79,8 +79,8 @@ pub(super) fn a_setting_that_stops_etcd_is_corrected() {
         sync("ETCD_LISTEN_METRICS_URLS: 'http://[fe80::1%25lo]:2381'", 3)
             .contains("expected IP in URL")
     );
-    assert!(sync("ETCD_AUTO_COMPACTION_MODE: daily", 5).contains("auto-compaction-mode"));
-    assert!(sync("ETCD_AUTO_COMPACTION_MODE: ''", 0).contains("0 added, 1 changed"));
+    assert!(sync("ETCD_AUTH_TOKEN: daily", 5).contains("invalid auth options"));
+    assert!(sync("ETCD_AUTH_TOKEN: ''", 0).contains("0 added, 1 changed"));
 }
 
 /// The log has a disk of its own, which is not there at first. Then the other disk is lost.

@@ -36,7 +36,8 @@ attempt() {
 
 # Prints the last error messages in a log without their metadata, or else its last lines.
 last_words() {
-  log=$(cat)
+  # In the journal, the lines of etcd 3.4 show no level. What systemd adds to every failure must not take their place.
+  log=$(sed "/^$/d; /^Failed to start /d; /: Failed with result 'exit-code'/d; /: Consumed .* CPU time/d")
   grave='"level":"(error|fatal|panic)"|failed to verify flags|error verifying flags|^flag provided|^panic: | [CE] \| '
   { echo "$log" | grep -E "$grave" || echo "$log"; } | tail -n 2 |
     sed 's/\\"/`/g; s/.*"msg":"\([^"]*\)"/\1/; s/,.*"error":"\([^"]*\)".*/: \1/; s/,"[a-z-]*":.*//'
