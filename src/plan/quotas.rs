@@ -52,7 +52,7 @@ impl Document {
                 (None, Some(given)) => quota_setting(Some(&given))?,
                 // The host keeps its setting. A backup may well be restored on a host that has none.
                 (None, None) if remains.backup.is_some() => present.or(quota_setting(None))?,
-                (None, None) => present?,
+                (None, None) => present.into_iter().chain(self.offered_quota(start)).min()?,
             };
             // A member that is down may have missed a defragmentation, so its peers prove only that it does not fit.
             let is_unseen = !self.is_recovery()
@@ -92,6 +92,12 @@ impl Document {
         // A local process has only the file's settings. On a probed host, a new member inherits a peer's.
         let is_only_source = driver.runs_locally || (self.arrives(step) && !driver.probes_hosts);
         entry.host.env.remove(QUOTA).or(is_only_source.then(String::new))
+    }
+
+    /// The program `reboot` gets the file's settings as variables, and may pass them on to etcd.
+    fn offered_quota(&self, step: &Step) -> Option<Size> {
+        self.reboot_program().filter(|_| matches!(step.op(), Op::Reboot { .. }))?;
+        quota_setting(Some(self.topology.member(&step.action.member)?.host.env.get(QUOTA)?))
     }
 
     /// Whether the member of a start has never run on that host.
@@ -153,7 +159,11 @@ impl Document {
 
 /// The quota is the only setting of `host.env` that can be compared without inspecting the hosts.
 pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
-    let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
+    // A host boots with the settings on its disk.
+    let kept = plan.changes.iter().filter(|change| {
+        change.kind == ChangeKind::Keep
+            || change.member_id.is_some_and(|id| plan.reboot_of(id).is_some())
+    });
     let lines = kept.filter_map(|change| {
         let (wanted, has) = (plan.wanted(change)?.host.env.get(QUOTA)?, plan.live(change)?.quota?);
         let wanted = quota_setting(Some(wanted))?;
