@@ -12,7 +12,8 @@ use crate::apply::operator::Operator;
 use crate::apply::run::out_of_time;
 use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
-use crate::backend::{Backend, HostOperations as _};
+use crate::apply::session::when_to_lock::LONG_ABSENCE;
+use crate::backend::{Backend, Clock as _, HostOperations as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::action::Action;
@@ -71,7 +72,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// A host that fails here does not hold up the recovery.
     pub(super) async fn stop_api_servers(&mut self) -> Result<(), Finding> {
         Box::pin(self.confirm_lock()).await?;
-        self.chores.api_servers.has_stopped = true;
+        let confirmed_at = self.now();
         self.history.has_acted = true;
         let all: Vec<_> = self.plan.paused_api_servers().collect();
         for paused in &all {
@@ -79,11 +80,16 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             // A stop whose answer is lost may have worked.
             self.chores.api_servers.note(*paused, true);
         }
-        let hosts = self.backend.hosts();
-        let results =
-            join_all(all.iter().map(|it| hosts.stop_api_server(it.host, it.server))).await;
+        let (hosts, etcd) = (self.backend.hosts(), &*self.etcd);
+        let stops = all.iter().map(async |it| {
+            let was_suspended = etcd.now().saturating_sub(confirmed_at) > LONG_ABSENCE;
+            if was_suspended { None } else { Some(hosts.stop_api_server(it.host, it.server).await) }
+        });
+        let results = join_all(stops).await;
+        // After a suspension this chore is due again, and first confirms the lock.
+        self.chores.api_servers.has_stopped = results.iter().all(Option::is_some);
         for (paused, result) in all.iter().zip(results) {
-            let Err(why) = result else { continue };
+            let Some(Err(why)) = result else { continue };
             let message = format!("the API server on `{}` was not stopped", paused.host);
             self.show_and_journal(format!("{message}, and the recovery goes on"))?;
             let warning =

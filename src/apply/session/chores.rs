@@ -168,7 +168,7 @@ impl<'p> Moment<'_, 'p> {
         let is_due = !state.known.api_servers.is_empty()
             && matches!(self.plan.purpose(), Purpose::Change | Purpose::Upkeep)
             && (action.op().takes_down() || matches!(action.op(), Op::MoveLeader { .. }))
-            && self.progress.member(action)?.health == Health::Healthy
+            && matches!(self.progress.member(action)?.health, Health::Healthy | Health::Isolated)
             && state.ready_for.as_ref() != Some(action);
         is_due.then(|| Chore::AwaitApiServers(action.clone()))
     }

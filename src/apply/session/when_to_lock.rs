@@ -15,7 +15,7 @@ use crate::etcd::lock::lost_lock;
 use crate::etcd::{LockAttempt, check_lock_age};
 
 /// In this time another apply may have come and gone. No run that only waits for an election is away for so long.
-const LONG_ABSENCE: Duration = MAX_AGE.saturating_mul(2);
+pub(super) const LONG_ABSENCE: Duration = MAX_AGE.saturating_mul(2);
 
 /// The lock that keeps other applies out.
 pub(super) enum RunLock<E: Etcd> {
