@@ -320,13 +320,25 @@ impl Interrupted {
     /// Whether the run has ended between a start and the record of its settings, or kubeadm has started a new member with
     /// its own settings and version. Only the `fresh` plan has the restart that this member needs.
     fn has_unrecorded_start(&self, fresh: &Document, request: &Request) -> bool {
+        // In an upgrade, a new member may start with the old etcd of its host. The reviewed steps go on, and their end
+        // names that member.
+        let mut versions = self.plan.base.members.iter().filter_map(|member| member.version);
+        let keeps_version = self
+            .plan
+            .topology
+            .cluster
+            .version
+            .is_none_or(|wanted| versions.all(|ran| ran == wanted));
         let done = self.plan.steps.iter().take(self.done);
         done.filter(|step| matches!(step.op(), Op::Start { .. })).any(|start| {
             let name = &start.action.member;
             let is_asked = request.change().is_some_and(|it| it.members.restart.contains(name));
             fresh.steps_of(name).any(|step| {
                 !fresh.changed_settings(step).is_empty()
-                    || (start.member_id.is_none() && step.op().restarts() && !is_asked)
+                    || (start.member_id.is_none()
+                        && step.op().restarts()
+                        && keeps_version
+                        && !is_asked)
             })
         })
     }
