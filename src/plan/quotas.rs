@@ -185,5 +185,7 @@ pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
     } else {
         finding.help("to let every plan apply changed settings, add `policy: { syncSettings: true }` to the file")
     };
-    (!lines.is_empty()).then(|| finding.details(lines))
+    let is_offered = plan.steps.iter().any(|step| plan.offered_quota(step).is_some());
+    let unless = "it changes only if the program `reboot` passes the file's settings on to etcd";
+    (!lines.is_empty()).then(|| finding.details(lines).details(is_offered.then_some(unless)))
 }

@@ -75,7 +75,12 @@ fn report_and_repair(
 
     if problem.starts_with("missing field") {
         let (field, example) = (format!("{at}/{word}"), example(word));
-        let help = format!("add `{word}: {example}`");
+        let help = match word {
+            "members" => {
+                "list the members, each with `name`, `peerURLs` and `clientURLs`".to_owned()
+            }
+            _ => format!("add `{word}: {example}`"),
+        };
         findings.report("E0105", [&field], problem, help);
         findings.refuse(&field);
         let fields = file.pointer_mut(at)?.as_object_mut()?;
