@@ -12,6 +12,11 @@ concurrency:
 jobs:
   everything:
     runs-on: ubuntu-24.04
+    # Together, the halves may need more than the six hours that GitHub allows a job.
+    strategy:
+      fail-fast: false
+      matrix:
+        half: [machines, others]
     timeout-minutes: 360
     # The tests fetch etcd from Debian's mirror, and boot machines in namespaces as root.
     container:
@@ -37,4 +42,6 @@ jobs:
           micromamba-version: 2.9.0-0
           init-shell: none
       # A skipped test fails this step.
-      - run: tests/run --everything
+      - run: tests/run --everything "$HALF"
+        env:
+          HALF: ${{ matrix.half }}
