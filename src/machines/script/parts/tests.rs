@@ -7,7 +7,7 @@ use crate::cluster::action::{DataLocation, HostTask};
 use crate::cluster::member::ClusterId;
 use crate::evidence::hosts::{ApiServer, Kubelet, ManifestState};
 use crate::machines::script::host::ContainerMaker;
-use crate::machines::script::{FileWrite, Script, for_api_server, probe_functions};
+use crate::machines::script::{FileWrite, Script, for_api_server, probe_functions, variables};
 
 /// Every job that runs over ssh, with a unit, a static pod and a container.
 fn over_ssh() -> Vec<(Job, Host)> {
@@ -111,6 +111,25 @@ fn the_program_test_does_not_judge_what_etcd_may_read() {
 as_etcd() { env PATH="$0:$PATH" "$@"; }; readable test"#;
     let output = Command::new("sh").args(["-c", &script]).arg(folder.path()).output().unwrap();
     assert_eq!(output.stdout, b"readable\n");
+}
+
+/// A second write would restart a member whose step is done.
+#[test]
+fn a_manifest_that_an_earlier_script_has_put_back_is_not_written_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let manifest = &format!("{}/etcd.yaml", folder.path().display());
+    std::fs::write(manifest, "new").unwrap();
+    for before in [None, Some(b"old".into())] {
+        let path = ManifestState::parked(manifest);
+        let file =
+            FileWrite { path, before, after: b"new".into(), mode: "600", owner: "root".into() };
+        let parts = [Part::MemberData, Part::LockHost, Part::StopPod, Part::WriteSettingsOverSsh];
+        let script = parts.map(Part::text).join("\n")
+            + &variables::each_file(&[file])
+            + r#"SUPERVISOR=pod MANIFEST=$0; write_files; echo "written: $last_written""#;
+        let output = Command::new("sh").args(["-ec", &script, manifest]).output().unwrap();
+        assert_eq!(output.stdout, b"written: \n", "{output:?}");
+    }
 }
 
 fn server_with(manifest: &str) -> ApiServer {

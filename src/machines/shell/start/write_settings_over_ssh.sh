@@ -7,15 +7,18 @@ write_files() {
 
 # These take: PATH DIGEST-BEFORE DIGEST-AFTER MODE-IF-NEW OWNER-IF-NEW BASE64
 is_unchanged() {
-  case $(digest "$1") in
-  "$2" | "$3") ;;
-  *) fail "$1 has changed since etcdplan read it" "run the same command again" ;;
-  esac
+  [ "$(digest "$1")" = "$2" ] || is_written "$@" || fail "$1 has changed since etcdplan read it" "run the same command again"
+}
+
+# A script that has lost its connection may have written a stopped pod's manifest since the probe, and put it back.
+is_written() {
+  [ "$(digest "$1")" != "$3" ] || return 0
+  [ "$SUPERVISOR" = pod ] && [ "$1" = "$(parked "$MANIFEST")" ] && [ "$(digest "$MANIFEST")" = "$3" ]
 }
 
 # The names of the new and the old file begin with a dot, so that neither a wildcard nor the kubelet finds them.
 write_file() {
-  [ "$(digest "$1")" != "$3" ] || return 0
+  ! is_written "$@" || return 0
   file=$(readlink -m "$1")
   folder=$(dirname "$file")
   hidden=$folder/.$(basename "$file" | sed 's/^\.//')
