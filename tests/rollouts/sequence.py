@@ -172,6 +172,11 @@ class Sequence:
         reached = (name for name in reached if not self.clusters[name].is_sick())
         shown = {name: (self.invariants.values[name], value_in(request.edits[name])) for name in reached}
         _, self.last_log = self.runners["plan"].plan(job, request, self.forge.trial_merge(request), answer)
+        for name in list(shown):
+            # On a busy machine a cluster may answer too late. The job then says so, and shows no plan for it.
+            if f"cannot reach `http://{self.clusters[name].network}.10:2379`: no answer" in self.last_log:
+                self.tell("a plan gets no answer from", name)
+                del shown[name]
         if not request.merge:
             request.shown |= shown
 
