@@ -313,13 +313,12 @@ impl Judge {
             plan.steps.iter().any(|step| step.action.kind == Kind::Host(job.task.clone()));
         let is_other =
             plan.topology.cluster.version.is_some_and(|version| version.minor != host.installed);
-        // A stalled learner restarts with the etcd that it has just started with.
         let could_have_known = site.driver == Driver::Process
-            && is_planned
             && !site.installs()
             && matches!(job.task, HostTask::Restart { .. });
+        // A stalled learner restarts with the etcd that it has just started with.
         self.require(
-            !(could_have_known && is_other),
+            !(could_have_known && is_other && is_planned),
             Law::CheckBeforeYouStop,
             "a missing etcd is noticed only at its restart",
         );
