@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::spelling::nearest;
 use crate::base::version::Version;
 use crate::config::{Key, Mistake, Removed, Values, flag_types};
 
@@ -18,6 +19,20 @@ const CHECKPOINTS: &str = "ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT";
 const PERSIST: &str = "ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT_PERSIST";
 const ROTATION: &str = "ETCD_ENABLE_LOG_ROTATION";
 const OUTPUTS: &str = "ETCD_LOG_OUTPUTS";
+const METRICS: &str = "ETCD_LISTEN_METRICS_URLS";
+const CERTIFICATE: &str = "ETCD_CERT_FILE";
+
+/// The names in Go's `crypto/tls`, and two older spellings that etcd's `tlsutil.GetCipherSuite` adds.
+const CIPHER_SUITES: &str = "
+    TLS_AES_128_GCM_SHA256 TLS_AES_256_GCM_SHA384 TLS_CHACHA20_POLY1305_SHA256
+    TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256 TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
+    TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384 TLS_ECDHE_ECDSA_WITH_RC4_128_SHA
+    TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305 TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256
+    TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256 TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
+    TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384 TLS_ECDHE_RSA_WITH_RC4_128_SHA
+    TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305 TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256 TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA
+    TLS_RSA_WITH_AES_128_CBC_SHA TLS_RSA_WITH_AES_128_CBC_SHA256 TLS_RSA_WITH_AES_128_GCM_SHA256
+    TLS_RSA_WITH_AES_256_CBC_SHA TLS_RSA_WITH_AES_256_GCM_SHA384 TLS_RSA_WITH_RC4_128_SHA TLS_RSA_WITH_3DES_EDE_CBC_SHA";
 
 /// Values on which etcd exits, although each has the right type.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +56,8 @@ impl Conflict {
             settings.tls(),
             settings.lease_checkpoints(),
             settings.log_rotation(),
+            settings.cipher_suites(),
+            settings.metrics_over_tls(),
             settings.fatal_after_validation(),
         ];
         found.into_iter().flatten().collect()
@@ -115,7 +132,30 @@ impl Settings<'_> {
             .then(|| self.conflict(problem, format!("name one file in `{OUTPUTS}`"), &[OUTPUTS]))
     }
 
-    /// etcd exits on these only during its start, so asking it does not find them.
+    /// etcd exits on this and the following mistakes only during its start, so asking it does not find them.
+    fn cipher_suites(&self) -> Option<Conflict> {
+        let known = CIPHER_SUITES.split_whitespace();
+        let unknown = self.get(CIPHERS)?.split(',').find(|name| known.clone().all(|it| it != *name))?;
+        let remedy = match nearest(unknown, known) {
+            Some(meant) => format!("did you mean `{meant}`?"),
+            None => "use the names that begin with `TLS_`".to_owned(),
+        };
+        Some(self.conflict(format!("etcd does not know the cipher suite `{unknown}`"), remedy, &[]))
+    }
+
+    /// The metrics listener uses the certificate for clients. A member that serves clients over https has one.
+    fn metrics_over_tls(&self) -> Option<Conflict> {
+        let has_https = |name| self.get(name).is_some_and(|urls| urls.contains("https://"));
+        let has_certificate = self.get(CERTIFICATE).is_some()
+            || has_https("ETCD_ADVERTISE_CLIENT_URLS")
+            || has_https("ETCD_LISTEN_CLIENT_URLS");
+        (has_https(METRICS) && !has_certificate).then(|| {
+            let problem = format!("`{METRICS}` has an https URL, which needs a certificate");
+            let remedy = format!("write `http`, or set `{CERTIFICATE}` and `ETCD_KEY_FILE`");
+            self.conflict(problem, remedy, &[CERTIFICATE])
+        })
+    }
+
     fn fatal_after_validation(&self) -> Option<Conflict> {
         let list = |name| self.get(name).into_iter().flat_map(|value| value.split(','));
         let has_both_v2_flags = self.version.is_some_and(|version| version.minor == 5);
@@ -123,11 +163,6 @@ impl Settings<'_> {
         let (problem, remedy) =
             if list(OUTPUTS).count() > 1 && list(OUTPUTS).any(|it| it == "default") {
                 ("`default` cannot be one of several log outputs", "write `stderr` instead")
-            } else if list(CIPHERS).any(|name| name.contains('-')) {
-                (
-                    "etcd does not know OpenSSL's names of cipher suites",
-                    "use the names that begin with `TLS_`",
-                )
             } else if self.get("ETCD_AUTH_TOKEN") == Some("jwt") {
                 (
                     "`ETCD_AUTH_TOKEN` has no key for `jwt`",

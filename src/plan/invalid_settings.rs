@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
-use crate::config::{Conflict, Mistake};
+use crate::config::{Conflict, Key, Mistake};
 use crate::evidence::hosts::variables;
 use crate::evidence::secret_values;
 use crate::plan::document::Document;
@@ -31,6 +31,7 @@ pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
                     && live.is_some_and(|live| live.health.may_run())
                     && (plan.settings_base().is_none() || !plan.changed_settings(step).is_empty())
             });
+        values.insert(Key::ADVERTISE_CLIENT_URLS, entry.client_urls.to_string());
         for Conflict { mut mistake, assumed } in Conflict::all(&values, version) {
             // A local process has no other settings than the file's, and the checks of a probed host see all of them.
             let mut unseen = assumed.filter(|_| !driver.runs_locally);
