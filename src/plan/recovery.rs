@@ -82,7 +82,7 @@ pub(super) fn propose(
         },
     };
     proposal.warnings.extend(backup::check(&roster, remains)?);
-    if let Some(refusal) = warnings::older_version(topology, remains) {
+    if let Some(refusal) = warnings::unfit_version(topology, remains) {
         return Err(refusal.into());
     }
     proposal.warnings.extend(who_was_a_member(&roster));

@@ -180,17 +180,24 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
     roster.members.iter().filter_map(finding).collect()
 }
 
-/// The checks of the hosts would have the file's version installed, which cannot start on newer data.
-pub(super) fn older_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
-    let on_disks = remains.databases.values().filter_map(|database| database.cluster_version).min();
-    let written = on_disks.filter(|_| remains.backup.is_none() && !remains.is_downgrading())?;
-    let wanted = topology.cluster.version.filter(|wanted| wanted.is_minor_before(written))?;
-    let Version { major, minor, .. } = written;
+/// The checks of the hosts would have the file's version installed, which cannot start on newer data, nor skip a minor
+/// version.
+pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
+    let on_disks = remains.databases.values().filter_map(|database| database.cluster_version);
+    let written = on_disks.clone().min().filter(|_| remains.backup.is_none() && !remains.is_downgrading())?;
+    let wanted = topology.cluster.version?;
+    // A new cluster has the version 3.0 for a few seconds.
+    let skipped = on_disks.max().filter(|newest| newest.minor > 0 && newest.is_minor_before(wanted) && !newest.is_beside(wanted));
+    let (code, Version { major, minor, .. }) = match skipped {
+        Some(newest) => ("E0208", newest),
+        None if wanted.is_minor_before(written) => ("E0209", written),
+        None => return None,
+    };
     let message =
         format!("etcd {wanted} cannot start on the data, which is that of etcd {major}.{minor}");
     let help =
         format!("until the cluster is back, set `cluster.version` to a release of {major}.{minor}");
-    Some(Finding::refusal("E0209", message).help(help))
+    Some(Finding::refusal(code, message).help(help))
 }
 
 /// A start runs the etcd that is installed, and the checks of an upgrade need a quorum.
