@@ -22,7 +22,7 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::config::Key;
 
 /// From this share of the quota on, in percent, a database is nearly full.
-const NEARLY_FULL: u64 = 80;
+pub(crate) const NEARLY_FULL: u64 = 80;
 
 /// etcd's default `--max-request-bytes`.
 const LARGEST_WRITE: u64 = 1536 << 10;

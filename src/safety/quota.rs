@@ -3,7 +3,7 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
-use crate::evidence::databases::{DEFAULT_QUOTA, QUOTA};
+use crate::evidence::databases::{DEFAULT_QUOTA, NEARLY_FULL, QUOTA};
 use crate::safety::{Case, when};
 
 /// etcd measures its file only at a commit, so the writes of one batch can take a database this far beyond its quota.
@@ -46,7 +46,7 @@ pub(super) fn database_fits(case: &Case<'_>) -> Option<Finding> {
 impl NextQuota {
     pub(crate) fn finding(self, member: &str) -> Option<Finding> {
         let Self { quota, present, size, situation } = self;
-        let severity = self.severity()?;
+        let Some(severity) = self.severity() else { return self.nearly_full(member) };
         let of_backup = matches!(situation, Situation::RollBack | Situation::Restore);
         let data = if of_backup { "backup" } else { "database" };
         let evidence = match size {
@@ -78,6 +78,19 @@ impl NextQuota {
                 .help("to make the database smaller first: `etcdplan apply -f FILE --free-space`");
         }
         Some(Finding { severity, ..finding })
+    }
+
+    /// A cut that the database fits today, but not for long.
+    fn nearly_full(self, member: &str) -> Option<Finding> {
+        let Self { quota, present, size, .. } = self;
+        let (present, size) = present.filter(|present| quota < *present).zip(size)?;
+        let percent = size.0.saturating_mul(100).checked_div(quota.0)?;
+        (percent >= NEARLY_FULL).then(|| {
+            Finding::warning("W0383", format!("the database will be at {percent} % of the new quota"))
+                .detail(format!("{member} has {size}, and its quota goes from {present} to {quota}"))
+                .detail("at 100 %, the NOSPACE alarm blocks all writes")
+                .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", present.0))
+        })
     }
 
     /// A full cluster can still restart, replace and recover its members with the quota that they have.
