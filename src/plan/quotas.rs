@@ -8,7 +8,8 @@ use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
-use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::databases::{DEFAULT_QUOTA, QUOTA, quota_setting};
+use crate::evidence::given_settings::SettingsBase;
 use crate::evidence::recording::Evidence;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::Step;
@@ -16,6 +17,7 @@ use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::safety::{NextQuota, Situation};
+use crate::topology::DriverKind;
 
 /// A start that gives its member another quota than the one that etcd has reported.
 #[derive(Clone, Copy, Debug)]
@@ -47,9 +49,11 @@ impl Document {
             let own = member.and_then(|member| member.quota);
             let present = own.or(remains.hosts.quotas.get(name).copied()).or(others);
             let situation = self.situation(start, live, remains);
+            let size = self.size_at(start, live, remains);
             let quota = match (quotas_on_hosts.get(name), self.given_quota(start)) {
                 (Some(on_host), _) => *on_host,
                 (None, Some(given)) => quota_setting(Some(&given))?,
+                (None, None) if size >= Some(DEFAULT_QUOTA) && self.may_drop_quota(start) => DEFAULT_QUOTA,
                 // The host keeps its setting. A backup may well be restored on a host that has none.
                 (None, None) if remains.backup.is_some() => present.or(quota_setting(None))?,
                 (None, None) => present.into_iter().chain(self.offered_quota(start)).min()?,
@@ -57,8 +61,7 @@ impl Document {
             // A member that is down may have missed a defragmentation, so its peers prove only that it does not fit.
             let is_unseen = !self.is_recovery()
                 && member.is_some_and(|member| member.name.is_some() && member.db_size.is_none());
-            let size =
-                self.size_at(start, live, remains).filter(|size| !is_unseen || *size >= quota);
+            let size = size.filter(|size| !is_unseen || *size >= quota);
             Some((name.clone(), NextQuota { quota, present, size, situation }))
         };
         self.steps.iter().filter(|step| step.op().starts()).filter_map(next).collect()
@@ -92,6 +95,15 @@ impl Document {
         // A local process has only the file's settings. On a probed host, a new member inherits a peer's.
         let is_only_source = driver.runs_locally || (self.arrives(step) && !driver.probes_hosts);
         entry.host.env.remove(QUOTA).or(is_only_source.then(String::new))
+    }
+
+    /// With `policy.syncSettings`, the operator's programs may give etcd only the file's settings. In an outage, no record
+    /// shows whether the file once had a quota.
+    fn may_drop_quota(&self, start: &Step) -> bool {
+        let is_recorded = |base: &SettingsBase| start.member_id.is_some_and(|id| base.given.0.contains_key(&id));
+        self.is_recovery()
+            && self.topology.driver.kind == DriverKind::Exec
+            && self.settings_base().is_some_and(|base| !is_recorded(base))
     }
 
     /// The program `reboot` gets the file's settings as variables, and may pass them on to etcd.

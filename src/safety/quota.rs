@@ -106,10 +106,10 @@ impl NextQuota {
         }
         let is_refused = match self.situation {
             Situation::Restart | Situation::Join => is_lower.unwrap_or(size > self.quota),
-            // A database that is much larger than this quota has had another one.
-            Situation::Outage => {
-                is_lower.unwrap_or(size.0 - self.quota.0 > self.quota.min(OVERSHOOT).0)
-            }
+            // Without an alarm, a database that is much larger than this quota, or than the default, has had another one.
+            Situation::Outage => is_lower.unwrap_or(
+                self.quota == DEFAULT_QUOTA || size.0 - self.quota.0 > self.quota.min(OVERSHOOT).0,
+            ),
             Situation::Restore => is_lower == Some(true),
             Situation::RollBack => true,
             Situation::Urgent => false,
