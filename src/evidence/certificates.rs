@@ -182,6 +182,14 @@ impl Certificates {
         self.in_use.retain(|used| used.kind != Kind::Peer || used.member_id != Some(id));
     }
 
+    /// Forgets that a member's peer certificate lacks the host of its peer URL.
+    pub(crate) fn forget_peer_name(&mut self, id: MemberId) {
+        self.lacking.retain(|owner, lacks| {
+            lacks.retain(|lack| (*owner, *lack) != (id, Lack::Name));
+            !lacks.is_empty()
+        });
+    }
+
     /// One warning for each kind and day, the earliest first.
     pub(crate) fn warnings(&self, live: &Observation) -> Vec<Finding> {
         let Some(now) = seconds(&live.observed_at) else { return Vec::new() };

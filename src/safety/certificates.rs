@@ -78,7 +78,11 @@ fn lacks_name_or_usage(
         })?;
     let message =
         format!("{member} would not be able to rejoin: the peer certificate of {owner} {lack}");
-    Some(Finding::refusal("E0360", message).help(lack.remedy()))
+    let address = (lack == Lack::Name && owner.id != member.id).then(|| {
+        let host = owner.peer_urls.first_host();
+        format!("it lacks `{host}`; while peer URLs change, it needs both the old and the new host")
+    });
+    Some(Finding::refusal("E0360", message).details(address).help(lack.remedy()))
 }
 
 /// What is wrong with the certificate that a member shows to its peers.

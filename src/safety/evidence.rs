@@ -53,7 +53,7 @@ impl NamedEvidence {
     }
 
     /// Forgets what an action makes outdated, so that a later step can be judged in advance. A member that starts
-    /// may use other certificates from then on, and one with other peer URLs may be reached.
+    /// may use other certificates from then on, and one with other peer URLs may be reached, or fit its certificate.
     pub(crate) fn forget_after(&mut self, action: &Action) {
         if action.op().starts()
             && let Some(id) = self.member(&action.member).map(|member| member.id)
@@ -62,6 +62,9 @@ impl NamedEvidence {
         }
         if let Op::UpdatePeerUrls { .. } = action.op() {
             self.broken_links.retain(|ends| !ends.contains(&action.member));
+            if let Some(id) = self.member(&action.member).map(|member| member.id) {
+                self.certificates.forget_peer_name(id);
+            }
         }
     }
 
