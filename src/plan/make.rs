@@ -62,7 +62,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     let mut for_rules = seen.clone();
     for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
     draft.add(draft.judge_remaining_steps(&for_rules));
-    draft.add(upgrade::findings(&draft, seen.evidence.features));
+    draft.add(upgrade::findings(&draft, &seen.evidence));
     draft.add(cluster_identity::ports_in_use(&draft, &request.task, &seen.evidence.listening));
     if let Some((hosts, review)) = hosts.zip(review) {
         preflight::add_to(&mut draft, hosts, review, &sync);

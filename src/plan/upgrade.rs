@@ -2,16 +2,21 @@
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
+use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::features::{Features, NEW_AUTHENTICATION, crosses, need_raft_snapshots};
+use crate::evidence::features::{NEW_AUTHENTICATION, crosses, need_raft_snapshots};
+use crate::evidence::hosts::Sites;
+use crate::evidence::recording::Evidence;
 use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::safety::{advised_release, client_changes};
+use crate::topology::Hook;
 
 /// The findings about a plan's change of version, if it has one. The rule book judges each of its steps.
-pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
+pub(super) fn findings(plan: &Document, evidence: &Evidence) -> Vec<Finding> {
+    let features = evidence.features;
     let Some(to) = plan.topology.cluster.version.filter(|_| plan.has_step(Op::starts)) else {
         return Vec::new();
     };
@@ -24,7 +29,30 @@ pub(super) fn findings(plan: &Document, features: Features) -> Vec<Finding> {
         findings.extend(need_raft_snapshots(from, to).then(|| raft_snapshot_notice(to)));
     }
     findings.extend(removed_variables(plan, to));
+    findings.extend(joins_without_upgrade(plan, evidence.hosts.as_ref(), to));
     findings
+}
+
+/// A new member starts with the etcd that its host has. The `install` hook does not run for it, because a package may
+/// start etcd on the empty data directory, as a new cluster.
+fn joins_without_upgrade(plan: &Document, hosts: Option<&Sites>, to: Version) -> Vec<Finding> {
+    let is_upgrade = plan.base.members.iter().any(|member| member.version.is_some_and(|runs| runs < to));
+    // All local processes have one program, and the restarts check its version.
+    let is_checked = plan.topology.driver.capabilities().runs_locally && plan.hooks().program(Hook::Install).is_none();
+    let joins = plan.steps.iter().filter(|step| {
+        is_upgrade && !is_checked && plan.is_first_start_of_learner(step) && plan.version_to_install(step).is_none()
+    });
+    let warning = |name: &Name| {
+        let installed = hosts.and_then(|hosts| hosts.of_entry(name)?.facts().ok()?.readiness.version);
+        let message = match installed {
+            Some(installed) if installed == to => return None,
+            Some(installed) => format!("{name} will join with etcd {installed}, and not {to}"),
+            None => format!("{name} will join with the etcd on its host, which may be older than {to}"),
+        };
+        let finding = Finding::warning("W0528", message).detail("etcdplan installs nothing for a new member");
+        Some(finding.help(format!("install etcd {to} there first, or apply the file again to upgrade that member")))
+    };
+    joins.filter_map(|step| warning(&step.action.member)).collect()
 }
 
 /// etcd 3.6 reads the members from the database, where `--force-new-cluster` and restores of older versions have left
