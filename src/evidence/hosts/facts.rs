@@ -111,6 +111,9 @@ pub(crate) struct RunningEtcd {
     pub settings: Option<Values>,
     /// Whether the supervisor started it.
     pub is_supervised: bool,
+    /// Whether its database was deleted, so that the open file is the only copy.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_deleted_database: bool,
 }
 
 /// Where a member's data is or will be. All paths are paths on the host.

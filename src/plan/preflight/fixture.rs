@@ -212,6 +212,7 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
             ..Unit::default()
         }),
         process: owner.map(|_| RunningEtcd {
+has_deleted_database: false,
             pid: 7,
             settings: Some(stored.values()),
             is_supervised: true,

@@ -107,6 +107,14 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             ))
             .into();
     }
+    if start.facts.process.as_ref().is_some_and(|it| it.has_deleted_database) && !job.is_new() {
+        return start
+            .refusal(format!("the database of {member} was deleted from `{path}`"))
+            .detail("it still serves from the open file, which is lost when its process ends")
+            .help("do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out backups`")
+            .help(format!("then replace it: `--replace {member}`"))
+            .into();
+    }
     match data.state {
         DataState::Whole => Vec::new(),
         DataState::Empty | DataState::EmptyLog | DataState::WithoutLog if job.is_new() => {

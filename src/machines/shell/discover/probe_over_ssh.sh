@@ -48,9 +48,9 @@ lacking() {
   [ "$rest" = bcDEF ] || echo 'move dd iflag=count_bytes'
 }
 
-# The processes that have a database of etcd open.
+# The processes that have a database of etcd open, even a deleted one.
 databases() {
-  find /proc/[0-9]*/fd -lname '*/snap/db' -printf '%p %l\n' | while read -r open name; do
+  find /proc/[0-9]*/fd \( -lname '*/snap/db' -o -lname '*/snap/db (deleted)' \) -printf '%p %l\n' | while read -r open name; do
     process=${open%/fd/*}
     printf 'pid %s\nname %s\n' "${process#/proc/}" "$name"
     stat -L -c 'file %d:%i' "$open"

@@ -63,6 +63,7 @@ impl Inventory<'_> {
         facts.process = process.map(|process| RunningEtcd {
             pid: process.pid,
             settings: self.running(process, facts.stored.as_ref(), &wanted),
+            has_deleted_database: process.has_deleted_database,
             is_supervised: own.is_some_and(|own| supervises(own, process)),
         });
         let mut client_urls: Vec<_> = target.entry.iter().flat_map(|it| &it.client_urls).collect();

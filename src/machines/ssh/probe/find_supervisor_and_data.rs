@@ -134,7 +134,7 @@ impl Inventory<'_> {
     /// Whether a unit has a process on other data.
     pub(super) fn runs_another(&self, installation: &Installation, data: &RawDirectory) -> bool {
         self.processes.iter().any(|process| {
-            installation.has(process) && Some(&process.database) != data.database.as_ref()
+            installation.has(process) && !self.uses(process, data)
         })
     }
 

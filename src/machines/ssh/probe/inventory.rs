@@ -180,13 +180,20 @@ impl<'a> Inventory<'a> {
 
     /// The process that has this database open. A backup tool may also have it open, so a listener is preferred.
     pub(super) fn process_on(&self, directory: &RawDirectory) -> Option<&RawProcess> {
-        let holders = self
-            .processes
-            .iter()
-            .filter(|process| Some(&process.database) == directory.database.as_ref());
+        let holders = self.processes.iter().filter(|process| self.uses(process, directory));
         holders.max_by_key(|process| {
             self.listeners.iter().any(|listener| listener.pid == Some(process.pid))
         })
+    }
+
+    /// Only its path shows where a deleted database was.
+    pub(super) fn uses(&self, process: &RawProcess, directory: &RawDirectory) -> bool {
+        if process.has_deleted_database {
+            let path = self.engines.host_path(process, &process.data_dir);
+            let paths = [&directory.data.path, &directory.data.real_path];
+            return path.is_some_and(|path| paths.contains(&&path));
+        }
+        Some(&process.database) == directory.database.as_ref()
     }
 
     /// Asks for the volumes that are not known yet, and returns whether there were any.

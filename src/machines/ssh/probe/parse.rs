@@ -15,6 +15,8 @@ pub(super) struct RawProcess {
     pub data_dir: String,
     /// The device and inode of the database. Paths mislead in a container.
     pub database: String,
+    /// Whether that file was deleted while it was open.
+    pub has_deleted_database: bool,
     pub is_contained: bool,
     /// When the process started, in milliseconds since 1970.
     pub began: Option<i64>,
@@ -65,9 +67,11 @@ pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess>
         // The start time is field 22 of `stat`, in hundredths of a second. The line begins with field 3.
         let ticks: i64 = record.get("stat")?.split(' ').nth(19)?.parse().ok()?;
         let units = record.all("cgroup").flat_map(|line| line.split('/'));
+        let (data_dir, mark) = record.get("name")?.rsplit_once("/member/snap/db")?;
         Some(RawProcess {
             pid: record.get("pid")?.parse().ok()?,
-            data_dir: record.get("name")?.strip_suffix("/member/snap/db")?.to_owned(),
+            data_dir: data_dir.to_owned(),
+            has_deleted_database: !mark.is_empty(),
             database: record.get("file")?.to_owned(),
             is_contained: record.get("contained").is_some(),
             began: booted.map(|booted| booted + 10 * ticks),
@@ -77,7 +81,11 @@ pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess>
             environment: variables(record.words("environment").iter().map(String::as_str)),
         })
     };
-    answer.parse("pid", process)
+    let mut processes = answer.parse("pid", process);
+    // A member that installs a snapshot still has its old database open for a while.
+    let intact: Vec<_> = processes.iter().filter(|it| !it.has_deleted_database).map(|it| it.pid).collect();
+    processes.retain(|process| !process.has_deleted_database || !intact.contains(&process.pid));
+    processes
 }
 
 pub(super) fn variables<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeMap<String, String> {
