@@ -29,7 +29,7 @@ use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::document::Document;
-use crate::report::{bare, counted, title};
+use crate::report::{bare, counted, checked_title};
 
 /// How often the log repeats what a step is waiting for.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
@@ -76,7 +76,7 @@ pub(super) struct ProgressView {
 
 impl ProgressView {
     pub(super) fn new(plan: &Document, interrupts: watch::Receiver<u32>, console: Console) -> Self {
-        let steps = plan.steps.iter().map(|step| bare(&title(plan, step))).collect();
+        let steps = plan.steps.iter().map(|step| bare(&checked_title(plan, step))).collect();
         let moves = plan.steps.iter().filter(|step| moves_leader(&step.action));
         let promotions = plan.steps.iter().filter(|step| step.op() == Op::Promote);
         Self {

@@ -14,6 +14,7 @@ mod kubeadm;
 mod last_start;
 mod own_writes;
 mod readiness;
+mod relocation;
 mod selinux;
 mod stored_members;
 mod supervisor;
@@ -41,6 +42,7 @@ pub(crate) use last_start::{LastStart, OpenFiles, RunState};
 pub(crate) use readiness::{
     FileState, KeyPair, Listener, Reach, Readiness, RejectedSettings, image_version,
 };
+pub(crate) use relocation::{Difference, LocationField, Relocation};
 pub(crate) use selinux::{Denial, FileAccess, Selinux};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};

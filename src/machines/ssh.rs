@@ -147,7 +147,7 @@ impl SshDriver {
 
     /// Probes the host of a job, and finds the job's member there.
     async fn probe(&self, job: &Job) -> Result<Probed<'_>, Finding> {
-        let found = self.gathered.hosts.of_job(job).and_then(|site| site.facts().ok());
+        let found = self.gathered.hosts.facts_of(job);
         let arrives = job.starts() || matches!(job.op(), Op::Restore { .. });
         let template = self.gathered.templates.get(&job.member).filter(|_| arrives);
         let target = Target::of_job(job, &self.topology, found);

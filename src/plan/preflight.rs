@@ -83,6 +83,10 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
             review.control_plane.left_to_kubeadm.insert(job.member.clone(), join);
             continue;
         }
+        if let Some(refusal) = reviewer.of_relocation(job) {
+            review.findings.push(refusal);
+            continue;
+        }
         let changes = match reviewer.facts_before(job) {
             Ok(facts) => {
                 let (facts, of_removed) = reviewer.without_removed_data(job, facts);
@@ -145,12 +149,25 @@ impl Sites {
         free.zip(largest).is_some_and(|(free, largest)| free < 2 * largest)
     }
 
+    /// What a job finds on its host.
+    pub(crate) fn facts_of(&self, job: &Job) -> Option<&HostFacts> {
+        self.of_job(job)?.facts().ok().map(|facts| facts.for_job(job))
+    }
+
     /// The site at which a job works. A member starts at the location in its entry, and stops at its current location.
     pub(crate) fn of_job(&self, job: &Job) -> Option<&Site> {
         let of_member = job.live.as_ref().and_then(|live| self.of_member(live.id));
         let of_entry = job.entry.as_ref().and_then(|entry| self.of_entry(&entry.name));
         let sites = if job.keeps_down() { [of_member, of_entry] } else { [of_entry, of_member] };
         sites.into_iter().flatten().min_by_key(|site| site.host != job.origin().host)
+    }
+}
+
+impl HostFacts {
+    /// A new member starts at the file's location, wherever the old one has run.
+    fn for_job(&self, job: &Job) -> &Self {
+        let relocation = self.relocation.as_ref().filter(|_| job.starts() && job.is_new());
+        relocation.map_or(self, |relocation| &relocation.destination)
     }
 }
 
@@ -238,6 +255,10 @@ impl Reviewer<'_> {
     fn of_drift(&self, site: &Site, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
         let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
         let Some(entry) = entry.filter(|_| !facts.awaits_kubeadm) else { return Vec::new() };
+        if let Some(relocation) = facts.relocation.as_ref().filter(|_| !is_started) {
+            let refusal = relocation.refusal(&entry.name, &self.plan.base);
+            return as_warning(code::OTHER_SETTINGS, refusal).into();
+        }
         let (Drift { from_file, pending }, name) = (Drift::between(entry, facts), &entry.name);
         let help =
             "write the file's settings, and restart the members one at a time: `--sync-settings`";
@@ -311,6 +332,16 @@ impl Reviewer<'_> {
             facts.data.path
         );
         Some(as_warning("W0512", blocked).help(help))
+    }
+
+    /// Only a new member starts at another location than the one in use, and only if that location is empty.
+    fn of_relocation(&self, start: &Job) -> Option<Finding> {
+        let site = self.hosts.of_job(start).filter(|_| !self.plan.reboots_hosts())?;
+        let relocation = site.facts().ok()?.relocation.as_ref()?;
+        if start.is_new() {
+            return relocation.occupied(&site.host, &start.member);
+        }
+        Some(relocation.refusal(&start.member, &self.plan.base))
     }
 
     fn of_start(
@@ -408,7 +439,7 @@ impl Reviewer<'_> {
             return Err(Finding::refusal("E0517", message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`"));
         };
-        site.facts().map_err(Clone::clone)
+        site.facts().map(|facts| facts.for_job(job)).map_err(Clone::clone)
     }
 }
 

@@ -7,8 +7,10 @@ use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
-use crate::plan::Plan;
+use crate::evidence::hosts::HostFacts;
+use crate::plan::document::Document;
 use crate::plan::preparation::Prepared;
+use crate::plan::{Plan, Step};
 
 /// Why data is deleted although it was not compared.
 #[derive(Clone, Copy, Debug, strum::Display)]
@@ -60,5 +62,16 @@ impl Plan {
         }
         let exec = self.topology.driver.exec.as_ref()?;
         exec.put_aside.is_none().then_some(CannotKeep::NoProgram)
+    }
+}
+
+impl Document {
+    /// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
+    pub(crate) fn relocated_by(&self, step: &Step) -> Option<&HostFacts> {
+        let (sites, Op::Wipe { .. }) = (&self.hosts.as_ref()?.sites, step.op()) else { return None };
+        let entry = self.changes.iter().find(|change| change.member == step.action.member)?.entry.as_ref()?;
+        let facts = sites.of_entry(entry)?.facts().ok()?;
+        let is_its = facts.data.owner.is_some_and(|owner| Some(owner.member) == step.member_id);
+        (is_its && facts.keeps_old_data()).then_some(facts)
     }
 }

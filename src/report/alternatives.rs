@@ -25,6 +25,7 @@ pub(super) enum Alternative {
 pub(super) fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
     match step.op() {
         Op::MoveData { .. } => Some(Alternative::UndoMove),
+        Op::Wipe { .. } if plan.relocated_by(step).is_some() => None,
         Op::Wipe { .. } if plan.renames_unseen_data_of(step.member_id?) => {
             Some(Alternative::RenameUnseenData)
         }

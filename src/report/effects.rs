@@ -130,6 +130,11 @@ impl<'p> Effects<'p> {
                 let program = code(shell_words::join(self.plan.reboot_program()?));
                 Some(Effect::new("runs the same command", format!("runs {program}")))
             }
+            Op::Wipe { .. } => {
+                let data = &self.plan.relocated_by(step)?.data;
+                let kept = code(format!("{}/member.{}", data.path, data.owner?.removed_suffix()));
+                Some(Effect::new("keeps the old data", format!("keeps it in {kept}")))
+            }
             _ => None,
         }
     }

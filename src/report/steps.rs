@@ -29,7 +29,7 @@ pub(super) fn steps(plan: &Document, reader: Reader, depth: Depth) -> Option<Sec
     }
     let mut effects = Effects::new(plan, reader, depth);
     for step in &plan.steps {
-        let row = Row::new(sign(step), [step.id.into(), title(plan, step)]).at(step.lowest);
+        let row = Row::new(sign(step), [step.id.into(), checked_title(plan, step)]).at(step.lowest);
         rows.push(Row { reasons: reasons(plan, step), ..row });
         rows.extend(effects.lines(step).into_iter().map(remark));
     }
@@ -158,4 +158,13 @@ fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
     let order = step.depends_on.iter().filter(|before| is_of_another(before.step));
     let order = order.map(|before| format!("after step {}: {}", before.step, before.reason).into());
     [Text::from(&step.reason)].into_iter().chain(order).collect()
+}
+
+/// [`title`], by what the plan has seen on the hosts.
+pub(crate) fn checked_title(plan: &Document, step: &Step) -> Text {
+    if plan.relocated_by(step).is_none() {
+        return title(plan, step);
+    }
+    let live = step.member_id.and_then(|id| plan.base.member(id));
+    format!("rename the data of {}", member(plan, step, live)).into()
 }

@@ -8,6 +8,7 @@ use crate::plan::document::Document;
 use crate::plan::{Dependency, Plan, Summary};
 use crate::report::effects::Effects;
 use crate::report::plan::{STATE, for_reader};
+use crate::report::steps::checked_title;
 use crate::report::{Depth, Reader, Report, Section, members, recorded_settings, settings, title};
 
 /// A plan of any format.
@@ -120,7 +121,7 @@ fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
 fn whole_graph(plan: &Document) -> Vec<GraphStep> {
     let effects = Effects::new(plan, Reader::Operator, Depth::Normal);
     let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
-        let parts = [shown.title.as_str().to_owned()].into_iter().chain(effects.in_full(step));
+        let parts = [checked_title(plan, step).as_str().to_owned()].into_iter().chain(effects.in_full(step));
         GraphStep { title: parts.collect::<Vec<_>>().join("; ").into(), ..shown }
     });
     steps.collect()

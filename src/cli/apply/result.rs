@@ -17,7 +17,7 @@ use crate::cluster::quorum::Standing;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::report::rollout::Turn;
-use crate::report::{OUTPUT_VERSION, bare, title};
+use crate::report::{OUTPUT_VERSION, bare, checked_title};
 
 /// How an apply has ended. Fields and values are only ever added.
 #[derive(Debug, Default, Serialize, JsonSchema)]
@@ -192,7 +192,7 @@ impl ApplyResult {
         let steps = plan.steps.iter().map(|step| StepName {
             id: step.id,
             member: step.action.member.clone(),
-            title: bare(&title(plan, step)),
+            title: bare(&checked_title(plan, step)),
         });
         self.steps_left = steps.collect();
         self.add_findings(&plan.findings);

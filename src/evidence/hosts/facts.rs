@@ -14,7 +14,7 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
 use crate::config::{NotUnderstood, Stored, Values};
 use crate::evidence::hosts::{
-    ApiServer, BootFacts, Listener, Readiness, Recreation, Starter, Supervisor, Unsupported,
+    ApiServer, BootFacts, Listener, Readiness, Recreation, Relocation, Starter, Supervisor, Unsupported,
 };
 
 /// What a probe found for one member on one host.
@@ -55,6 +55,9 @@ pub(crate) struct HostFacts {
     #[serde(skip_serializing_if = "is_default")]
     pub process: Option<RunningEtcd>,
     pub data: DataDirectory,
+    /// The location in the file, if the member runs at another one. All other facts are about the one in use.
+    #[serde(skip_serializing_if = "is_default")]
+    pub relocation: Option<Box<Relocation>>,
     /// Other units and manifests that start etcd on the same data.
     #[serde(skip_serializing_if = "is_default")]
     pub other_starters: Vec<Starter>,
@@ -253,7 +256,7 @@ impl HostFacts {
             return after;
         }
         let is_same_data = self.data.real_path == target.data.real_path;
-        if matches!(op, Op::Wipe { .. }) {
+        if matches!(op, Op::Wipe { .. }) && !target.keeps_old_data() {
             after.gain_room_of(target);
         }
         match op {
@@ -303,6 +306,9 @@ impl HostFacts {
         if is_same_data {
             self.process = None;
         }
+        if let Some(unit) = target.unit_to_stop().filter(|_| target.relocation.is_some()) {
+            self.other_starters.retain(|other| *other != Starter::Unit(unit.to_owned()));
+        }
         if self.supervisor.name() == target.supervisor.name() && !target.supervisor_runs_other_data
         {
             self.supervisor_runs_other_data = false;
@@ -310,6 +316,11 @@ impl HostFacts {
                 kubelet.copies.clear();
             }
         }
+    }
+
+    /// Whether a `wipe` only renames this data, because its member moves to another directory.
+    pub(crate) fn keeps_old_data(&self) -> bool {
+        self.relocation.as_ref().is_some_and(|relocation| relocation.moves_data())
     }
 
     /// The unit that is disabled when this member stops.

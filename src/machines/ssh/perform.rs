@@ -6,6 +6,7 @@ use tokio::time::sleep;
 
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
+use crate::cluster::action::HostTask;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, Drift, HostFacts, SettingChange};
@@ -29,6 +30,16 @@ impl SshDriver {
     ) -> Result<(), Finding> {
         if matches!(job.op(), Op::MoveData { .. }) {
             return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
+        }
+        if let Op::Wipe { at } = job.op()
+            && let Some(facts) = self.gathered.hosts.facts_of(job).filter(|it| it.keeps_old_data())
+            && let Some(owner) = facts.data.owner
+        {
+            let task = HostTask::PutAside { at: at.clone(), cluster: owner.cluster };
+            let job = &Job { task, ..job.clone() };
+            let host = Host::probed(job, &self.probe(job).await?.facts);
+            let host = Host { aside_suffix: Some(owner.removed_suffix()), ..host };
+            return self.client.run(&Script::over_ssh(job, &host), &mut |line| say(line.into())).await;
         }
         self.perform_once(job, say).await?;
         if !job.begins_a_cluster() {
@@ -55,7 +66,7 @@ impl SshDriver {
         say: &mut (dyn FnMut(Text) + Send),
     ) -> Result<(), Finding> {
         // Only what the operator was told of before the first step is renamed. The script checks the owner again.
-        let found = self.gathered.hosts.of_job(start).and_then(|site| site.facts().ok());
+        let found = self.gathered.hosts.facts_of(start);
         let Some(owner) = found.and_then(|found| found.data.owner) else { return Ok(()) };
         let Some(job) = start.put_aside_removed(owner, live) else { return Ok(()) };
         let probed = self.probe(start).await?;
@@ -99,7 +110,7 @@ impl SshDriver {
     }
 
     pub(in crate::machines) fn data_directory(&self, job: &Job) -> Option<String> {
-        Some(self.gathered.hosts.of_job(job)?.facts().ok()?.data.path.clone())
+        Some(self.gathered.hosts.facts_of(job)?.data.path.clone())
     }
 
     /// The output of a script that only reads, if a unit runs the job's etcd without a container.
@@ -108,7 +119,7 @@ impl SshDriver {
         job: &Job,
         script: &Script,
     ) -> Option<String> {
-        self.gathered.hosts.of_job(job)?.facts().ok()?.supervisor.plain_unit()?;
+        self.gathered.hosts.facts_of(job)?.supervisor.plain_unit()?;
         let mut output = String::new();
         self.client.run(script, &mut |line| output.push_str(&line)).await.ok()?;
         Some(output)

@@ -24,6 +24,7 @@ mod last_start;
 mod parse;
 mod readiness;
 mod recovery_questions;
+mod relocation;
 mod selinux;
 mod session;
 mod settings_files;
@@ -39,7 +40,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostFacts, HostReport, Sites};
+use crate::evidence::hosts::{DataState, HostFacts, HostReport, Relocation, Sites};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::plan::host_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::storage::add_histories;
@@ -50,6 +51,7 @@ use installation::Installation;
 use inventory::Inventory;
 use last_start::Concern;
 use parse::Directories;
+use relocation::Displaced;
 use session::Session;
 
 pub(super) use boot::boot_id;
@@ -120,7 +122,13 @@ async fn probe_all(
             let mut last_start = None;
             let facts = async {
                 let inventory = inventory.as_mut().map_err(|why| why.clone())?;
-                let facts = first_round.complete(inventory, target, &mut templates).await?;
+                let displaced = inventory.displaced(target);
+                let target = displaced.as_ref().map_or(target, |displaced| &displaced.in_use);
+                let mut facts = first_round.complete(inventory, target, &mut templates).await?;
+                if let Some(displaced) = displaced.as_ref().filter(|_| target.entry.is_some()) {
+                    let relocation = first_round.relocation(inventory, displaced, &mut templates);
+                    facts.relocation = Some(Box::pin(relocation).await?.into());
+                }
                 if reads_last_starts {
                     let own = inventory.find_member(target, None).installation;
                     let concern = match &target.member {
@@ -202,6 +210,7 @@ async fn read<'a>(
         inventory.installations.iter().flat_map(Installation::directories).collect();
     all.extend(inventory.installations.iter().flat_map(Installation::present_directories));
     all.extend(targets.iter().flat_map(|target| inventory.candidates(target)));
+    all.extend(targets.iter().flat_map(|target| inventory.other_places(target)));
     inventory.read_directories(all).await?;
     Ok(inventory)
 }
@@ -220,6 +229,8 @@ struct FirstRound<'a> {
 impl FirstRound<'_> {
     fn add(&mut self, inventory: &Inventory<'_>, targets: &[Target]) {
         for target in targets {
+            let displaced = inventory.displaced(target);
+            let target = displaced.as_ref().map_or(target, |displaced| &displaced.in_use);
             let found = inventory.find_member(target, None);
             self.hosts.0.push(target.site(Ok(inventory.facts(target, &found))));
             if let Some(own) = found.installation
@@ -276,6 +287,19 @@ impl FirstRound<'_> {
         let (own, peers) = (found.installation.as_ref(), self.peers_of(target));
         inventory.add_readiness(target, &mut facts, own, &wanted, &peers).await?;
         Ok(facts)
+    }
+
+    /// The second round for the file's location of a member that runs at another one.
+    async fn relocation(
+        &self,
+        inventory: &mut Inventory<'_>,
+        Displaced { successor, differences, obstacle, .. }: &Displaced,
+        templates: &mut BTreeMap<Name, Template>,
+    ) -> Result<Relocation, Finding> {
+        let mut destination = self.complete(inventory, successor, templates).await?;
+        (destination.data.state, destination.data.owner) =
+            obstacle.as_ref().map_or((DataState::Empty, None), |found| (found.state, found.owner));
+        Ok(Relocation { differences: differences.clone(), destination })
     }
 
     /// The peer's manifest or compose file as it would be on this host.

@@ -114,7 +114,8 @@ mentions() {
 # directory DATA-DIR WAL-DIR
 directory() (
   DATA_DIR=$1 WAL_DIR=$2 IDS=
-  printf 'real %s\nstate ' "$(readlink -m "$1")"
+  readlink -m "$1" "${2:-$1/member/wal}" | sed '1s/^/real /; 2s/^/wal /'
+  printf 'state '
   data
   printf 'log %s\n' "${begin:-}"
   stat -L -c 'file %d:%i' "$1/member/snap/db"

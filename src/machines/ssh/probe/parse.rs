@@ -52,6 +52,8 @@ pub(super) struct Directories {
 pub(super) struct RawDirectory {
     pub data: DataDirectory,
     pub database: Option<String>,
+    /// Where its WAL is, with symbolic links resolved.
+    pub real_wal: String,
 }
 
 impl RawProcess {
@@ -179,7 +181,11 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
         aside: answer.all("aside").map(str::to_owned).collect(),
         ..DataDirectory::default()
     };
-    RawDirectory { data: with_log(data, &log), database: answer.get("file").map(str::to_owned) }
+    RawDirectory {
+        data: with_log(data, &log),
+        database: answer.get("file").map(str::to_owned),
+        real_wal: answer.get("wal").or(wal_dir).unwrap_or(&usual_wal).to_owned(),
+    }
 }
 
 /// The lines of `ip -o address`: `2: eth0    inet 10.0.0.1/24 …`.

@@ -1,0 +1,85 @@
+//! Finds a member by its process and its ids, if it runs in another directory or unit than the file names.
+
+use crate::evidence::hosts::{DataDirectory, DataState, Difference, LocationField};
+use crate::machines::ssh::probe::Target;
+use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::parse::{Directories, RawDirectory};
+
+/// A member whose location differs from the file's.
+pub(super) struct Displaced {
+    /// The member where it runs.
+    pub in_use: Target,
+    /// A new member at the file's location.
+    pub successor: Target,
+    pub differences: Vec<Difference>,
+    /// The data at the file's location, apart from the member's own.
+    pub obstacle: Option<DataDirectory>,
+}
+
+impl Target {
+    /// The same member, wherever it is on its host. `None`: the file names no location, or there is no member yet.
+    fn anywhere(&self) -> Option<Self> {
+        let is_located = self.supervisor.is_some() || self.data_dir.is_some() || self.wal_dir.is_some();
+        (is_located && self.member.is_some())
+            .then(|| Self { supervisor: None, data_dir: None, wal_dir: None, ..self.clone() })
+    }
+
+    fn data_without_wal(&self) -> Option<Directories> {
+        Some(Directories { data: self.data_dir.clone()?, wal: None })
+    }
+}
+
+impl Inventory<'_> {
+    /// The directories that [`Self::displaced`] needs, besides the target's candidates.
+    pub(super) fn other_places(&self, target: &Target) -> Vec<Directories> {
+        let Some(anywhere) = target.anywhere() else { return Vec::new() };
+        self.candidates(&anywhere).into_iter().chain(target.data_without_wal()).collect()
+    }
+
+    pub(super) fn displaced(&self, target: &Target) -> Option<Displaced> {
+        let anywhere = target.anywhere()?;
+        let found = self.find_member(&anywhere, None);
+        let is_own = |directory: &&RawDirectory| {
+            directory.data.owner.is_some_and(|owner| target.owners.contains(&owner.member))
+        };
+        let actual = self.directories.get(&found.directories)?;
+        let process = self.process_on(actual);
+        let named = self.directories.get(&target.directories_or(found.directories.clone()))?;
+        // Somebody may have copied the data of a stopped member, so that it can start at the file's location.
+        let is_moved = process.is_none() && is_own(&named) && named.database.is_some();
+        if !is_own(&actual) || is_moved {
+            return None;
+        }
+        let is_same_data = named.data.real_path == actual.data.real_path
+            || (actual.database.is_some() && named.database == actual.database);
+        let unit = found.installation.as_ref().filter(|own| process.is_some_and(|it| own.has(it)));
+        let other_unit = unit.filter(|own| target.supervisor.iter().any(|name| !own.is_called(name)));
+        let in_use = [
+            (LocationField::DataDir, &target.data_dir, (!is_same_data).then_some(&*actual.data.path)),
+            (LocationField::WalDir, &target.wal_dir, (named.real_wal != actual.real_wal).then_some(&*actual.real_wal)),
+            (LocationField::Unit, &target.supervisor, other_unit.map(|own| own.name())),
+        ];
+        let differences = in_use.into_iter().filter_map(|(field, in_file, in_use)| {
+            Some(Difference { field, in_use: in_use?.to_owned(), in_file: in_file.clone()? })
+        });
+        let differences: Vec<_> = differences.collect();
+        let differs = |field| differences.iter().any(|difference| difference.field == field);
+        let new_data = target.data_without_wal().filter(|_| differs(LocationField::DataDir));
+        let new_data = new_data.and_then(|paths| self.directories.get(&paths));
+        // The state of `named` may be that of the member's own database, whose WAL is not there.
+        let new_wal = Some(named).filter(|_| differs(LocationField::WalDir) && named.data.state != DataState::WithoutLog);
+        let obstacle = new_data.into_iter().chain(new_wal).find(|it| it.data.state != DataState::Empty);
+        let Directories { data, wal } = target.directories_or(found.directories.clone());
+        let successor = Target {
+            member: None,
+            owners: Vec::new(),
+            supervisor: target.supervisor.clone().or(found.installation.as_ref().map(|own| own.name().to_owned())),
+            data_dir: Some(data),
+            wal_dir: wal,
+            ..target.clone()
+        };
+        let in_use = Target { supervisor: target.supervisor.clone().filter(|_| other_unit.is_none()), ..anywhere };
+        let obstacle = obstacle.map(|found| found.data.clone());
+        (!differences.is_empty()).then_some(Displaced { in_use, successor, differences, obstacle })
+    }
+}
