@@ -106,6 +106,7 @@ const INSTALLATION: &[Check] = &[
     (Cause::Settings, settings::may_be_written),
     (Cause::Settings, data::directory_matches_settings),
     (Cause::Mount, disks::survive_a_boot),
+    (Cause::Mount, disks::can_create_wal),
     (Cause::UnwritableDisk, disks::take_writes),
     (Cause::DamagedData, data::is_readable),
     (Cause::MissingData, data::belongs_to_member),

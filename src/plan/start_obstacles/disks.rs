@@ -76,6 +76,20 @@ pub(super) fn take_writes(start: &Start<'_>) -> Vec<Finding> {
     found.into_values().collect()
 }
 
+/// etcd makes a new WAL in `DIRECTORY.tmp`, and renames that (`wal.Create`). A mount point cannot be replaced.
+pub(super) fn can_create_wal(start: &Start<'_>) -> Vec<Finding> {
+    let HostFacts { data, supervisor, readiness, .. } = start.facts;
+    let Some(wal) = data.wal_dir.as_ref().filter(|_| start.job.is_new()) else { return Vec::new() };
+    let real = readiness.links.get(wal).unwrap_or(wal);
+    let is_mounted = readiness.file_systems.get(wal).is_some_and(|disk| disk.mount_point == *real);
+    let is_volume = supervisor.mounts().is_some_and(|mounts| mounts.iter().any(|it| it.host == *wal));
+    Vec::from_iter((is_mounted || is_volume).then(|| {
+        start
+            .refusal(format!("etcd cannot create its WAL in `{wal}`, which is a mount point"))
+            .help(format!("use a directory below it: `walDir: {wal}/wal`"))
+    }))
+}
+
 /// What a job cannot write in order to keep its member down, or to take the data away. The caller decides whether a later
 /// step depends on that.
 pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
