@@ -61,7 +61,8 @@ fn unfinished_applies_are_continued() {
         ("move", "move.yaml"),
     ];
     let of = |release| requests.map(|request| (release, request));
-    for (release, (name, request)) in ["eb94a4a", "08b7438", "6e237da", "e5c277f0"].map(of).concat()
+    for (release, (name, request)) in
+        ["eb94a4a", "08b7438", "6e237da", "e5c277f0", "2985948c"].map(of).concat()
     {
         let release = Path::new("tests/released").join(release);
         let file = |folder| release.join(format!("{folder}/unfinished-{name}.json"));
@@ -96,7 +97,8 @@ fn what_08b7438_left_of_a_downgrade_and_of_its_hooks_is_finished() {
 }
 
 /// The releases with change ids, reboots, `extends` and the record of settings.
-const WITH_CHANGE_IDS: [Release; 2] = [Release("6e237da"), Release("e5c277f0")];
+const WITH_CHANGE_IDS: [Release; 3] =
+    [Release("6e237da"), Release("e5c277f0"), Release("2985948c")];
 
 /// The plans of 6e237da that change or remove a recorded value, other than a secret's. Their ids lack the old value.
 const CHANGE_A_RECORDED_VALUE: [&str; 2] = ["settings-changed", "settings-removed"];
@@ -226,6 +228,40 @@ fn the_action_reads_the_markers_and_the_result_of_a_comment() {
     assert_eq!(read("planned"), known([false; 2], "stopped=false down="));
     assert_eq!(read("failed"), known([true, false], "stopped=true down=b9cc57f8fd18b1d7"));
     assert_eq!(read("applied"), known([true; 2], "stopped=false down=b9cc57f8fd18b1d7"));
+}
+
+#[test]
+fn the_markers_of_a_rollout_are_read() {
+    let read = |name: &str| {
+        let file = Release("2985948c").folder().join(format!("comments/{name}.md"));
+        let text = fs::read_to_string(file).unwrap();
+        let comment = etcdplan::internal::Comment::parse(&text).unwrap();
+        assert_eq!(comment.to_string(), text);
+        let reviews = comment.files().map(|(position, _)| {
+            let review = comment.review(position, "6001cf3c8b88", "12");
+            let shown = review.shown.unwrap();
+            assert!(shown.footprint.is_some() && shown.stamp.is_some());
+            (shown.is_change, review.is_done, review.has_stopped_this_run)
+        });
+        reviews.collect::<Vec<_>>()
+    };
+    assert_eq!(read("planned"), [(false, false, false), (true, false, false)]);
+    assert_eq!(read("failed"), [(false, true, true), (true, false, true)]);
+    assert_eq!(read("applied"), [(false, true, true), (true, true, true)]);
+}
+
+#[test]
+fn an_order_file_puts_the_clusters_in_its_order() {
+    let told = output("validate", &Release("2985948c").folder().join("fleet"), &[0]);
+    assert!(told.contains("first.yaml: valid") && !told.contains("etcdplan-order"), "{told}");
+    let copy = tempfile::tempdir().unwrap();
+    for name in ["first", "second"] {
+        let recording = Release("2985948c").folder().join("recordings/healthy.json");
+        fs::copy(recording, copy.path().join(format!("{name}.json"))).unwrap();
+    }
+    let command = format!("plan --live {} -f", copy.path().display());
+    let told = output(&command, &Release("2985948c").folder().join("fleet"), &[0, 1, 3]);
+    assert!(told.starts_with("second\n"), "{told}");
 }
 
 #[test]

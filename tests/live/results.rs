@@ -82,6 +82,13 @@ async fn every_ending_has_a_result() {
         released.extend(fields(&sample, ""));
         today.extend(fields(&result, ""));
     }
+    // An apply to several clusters prints one such result on each line.
+    for name in ["two-stopped", "two-applied"] {
+        let lines = fs::read_to_string(format!("tests/released/2985948c/results/{name}.jsonl"));
+        for line in lines.unwrap().lines() {
+            released.extend(fields(&serde_json::from_str(line).unwrap(), ""));
+        }
+    }
     assert_eq!(&released - &today, BTreeSet::new());
 }
 

@@ -1,0 +1,7 @@
+apiVersion: etcdplan/v1
+cluster: { name: sandbox }
+driver: { kind: process, process: { root: members } }
+members:
+  - { name: infra0, peerURLs: [http://127.0.50.11:2380], clientURLs: [http://127.0.50.11:2379] }
+  - { name: infra1, peerURLs: [http://127.0.50.22:2380], clientURLs: [http://127.0.50.22:2379], data: replace }
+  - { name: infra2, peerURLs: [http://127.0.50.13:2380], clientURLs: [http://127.0.50.13:2379] }

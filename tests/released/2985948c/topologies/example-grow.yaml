@@ -1,0 +1,38 @@
+# yaml-language-server: $schema=../schemas/topology.v1.json
+# From three members to five, over three zones.
+apiVersion: etcdplan/v1
+cluster:
+  name: prod-eu
+  id: 782a54e9c720358f
+driver:
+  kind: exec
+  exec:
+    start: [ops/etcd-on-host, start]
+    stop: [ops/etcd-on-host, stop]
+    restart: [ops/etcd-on-host, restart]
+host:
+  dataDir: /var/lib/etcd
+  env: { ETCD_QUOTA_BACKEND_BYTES: "8589934592" }
+members:
+  - name: infra0
+    peerURLs: [http://10.0.4.11:2380]
+    clientURLs: [http://10.0.4.11:2379]
+    zone: eu-1a
+  - name: infra1
+    peerURLs: [http://10.0.4.12:2380]
+    clientURLs: [http://10.0.4.12:2379]
+    zone: eu-1b
+  - name: infra2
+    peerURLs: [http://10.0.4.13:2380]
+    clientURLs: [http://10.0.4.13:2379]
+    zone: eu-1c
+  - name: infra3
+    peerURLs: [http://10.0.4.14:2380]
+    clientURLs: [http://10.0.4.14:2379]
+    zone: eu-1a
+  - name: infra4
+    peerURLs: [http://10.0.4.15:2380]
+    clientURLs: [http://10.0.4.15:2379]
+    zone: eu-1b
+policy:
+  zoneSpread: require

@@ -1,0 +1,15 @@
+# yaml-language-server: $schema=../schemas/topology.v1.json
+# infra1's machine is taken out of service: infra3 takes its place.
+apiVersion: etcdplan/v1
+cluster:
+  name: prod-eu
+members:
+  - name: infra0
+    peerURLs: [http://10.0.4.11:2380]
+    clientURLs: [http://10.0.4.11:2379]
+  - name: infra2
+    peerURLs: [http://10.0.4.13:2380]
+    clientURLs: [http://10.0.4.13:2379]
+  - name: infra3
+    peerURLs: [http://10.0.4.14:2380]
+    clientURLs: [http://10.0.4.14:2379]

@@ -1,0 +1,9 @@
+# yaml-language-server: $schema=../schemas/topology.v1.json
+# From three members to one: infra1 and infra2 leave.
+apiVersion: etcdplan/v1
+cluster:
+  name: prod-eu
+members:
+  - name: infra0
+    peerURLs: [http://10.0.4.11:2380]
+    clientURLs: [http://10.0.4.11:2379]

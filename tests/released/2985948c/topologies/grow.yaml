@@ -1,0 +1,9 @@
+apiVersion: etcdplan/v1
+cluster: { name: sandbox }
+driver: { kind: process, process: { root: members } }
+members:
+  - { name: infra0, peerURLs: [http://127.0.50.11:2380], clientURLs: [http://127.0.50.11:2379], zone: a }
+  - { name: infra1, peerURLs: [http://127.0.50.12:2380], clientURLs: [http://127.0.50.12:2379], zone: b }
+  - { name: infra2, peerURLs: [http://127.0.50.13:2380], clientURLs: [http://127.0.50.13:2379], zone: c }
+  - { name: infra3, peerURLs: [http://127.0.50.14:2380], clientURLs: [http://127.0.50.14:2379], zone: a }
+  - { name: infra4, peerURLs: [http://127.0.50.15:2380], clientURLs: [http://127.0.50.15:2379], zone: b }

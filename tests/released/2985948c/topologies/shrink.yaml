@@ -1,0 +1,5 @@
+apiVersion: etcdplan/v1
+cluster: { name: sandbox }
+driver: { kind: process, process: { root: members } }
+members:
+  - { name: infra0, peerURLs: [http://127.0.50.11:2380], clientURLs: [http://127.0.50.11:2379] }
