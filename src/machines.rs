@@ -30,6 +30,7 @@ pub mod script;
 mod ssh;
 mod subprocess;
 mod trial_start;
+mod verify_start;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -190,10 +191,16 @@ impl Machines {
         })
     }
 
-    /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process.
+    /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process. A warning:
+    /// its settings cannot be read.
     pub(crate) async fn check_started(&self, start: &HostJob) -> Result<(), Finding> {
-        let HostDriver::Ssh(ssh) = &self.driver else { return Ok(()) };
-        ssh.check_started(&self.revealed(start)).await
+        let start = &self.revealed(start);
+        match &self.driver {
+            _ if !verify_start::is_needed(start) => Ok(()),
+            HostDriver::Ssh(ssh) => ssh.check_started(start).await,
+            HostDriver::Process(process) => process.check_started(start),
+            HostDriver::Manual(_) | HostDriver::Exec(_) => Ok(()),
+        }
     }
 
     /// `None`: that is unknown, or the member is in a container or a pod, whose restart takes as long as a stall.

@@ -111,6 +111,7 @@ pub async fn run_session<B: Backend>(
     session.chores.api_servers.known = session.backend.hosts().control_plane();
     let result = Box::pin(session.run(options)).await;
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
+    aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.chores.api_servers.left_to_do());
     let mut found = session
         .history
@@ -152,6 +153,8 @@ struct History {
     first_disturbances: BTreeMap<ClusterId, BTreeSet<Disturbance>>,
     /// The last start that the driver has performed.
     last_start: Option<LastStarted>,
+    /// A warning for each start whose settings could not be read.
+    unverified: Vec<Finding>,
 }
 
 impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {

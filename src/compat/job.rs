@@ -75,11 +75,11 @@ impl Job {
             None => JobKind::Change,
         };
         let (plan, step) = (Some(plan), Some(step));
-        job::Job { plan, step, member, task, kind, live, entry, members, cluster }
+        job::Job { plan, step, member, task, kind, live, entry, closes: Urls::default(), members, cluster }
     }
 
     fn released(job: job::Job) -> Self {
-        let job::Job { plan, step, member, task, kind, live, entry, members, cluster } = job;
+        let job::Job { plan, step, member, task, kind, live, entry, members, cluster, .. } = job;
         let (plan, step) = (plan.unwrap_or_default(), step.unwrap_or_default());
         let recovery = kind.replaced_cluster();
         Self { plan, step, member, task, live, entry, members, cluster, recovery }

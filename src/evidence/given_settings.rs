@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json;
+use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::config::{Key, Values};
 use crate::evidence::hosts::variables;
@@ -53,6 +54,13 @@ impl GivenSettings {
         for key in given.into_iter().flat_map(BTreeMap::keys).filter(|key| may_be_removed(key)) {
             wanted.entry(key.clone()).or_default();
         }
+        for (key, listeners) in listeners_of(entry) {
+            // The file has gone back to the default listeners.
+            let is_pending = given.and_then(|given| given.get(&key)).is_some_and(Option::is_none);
+            if is_pending || !self.dropped(id, &key, entry).is_empty() {
+                wanted.insert(key, listeners.to_string());
+            }
+        }
         let changes = wanted.into_iter().filter_map(|(key, to)| {
             let from = given.and_then(|given| given.get(&key)).cloned().flatten();
             let is_same = from.is_some() && key.is_same(from.as_deref(), Some(&to));
@@ -70,6 +78,30 @@ impl GivenSettings {
         }
     }
 
+    /// The listeners that the file has listed for a member, and lists no longer. A start closes them.
+    pub(crate) fn closed_listeners(&self, id: MemberId, entry: &MemberSpec) -> Urls {
+        let sides = listeners_of(entry).map(|(key, _)| self.dropped(Some(id), &key, entry));
+        sides.iter().flatten().cloned().collect()
+    }
+
+    fn dropped(&self, id: Option<MemberId>, key: &Key, entry: &MemberSpec) -> Urls {
+        let recorded = id.and_then(|id| self.0.get(&id)?.get(key)?.as_deref());
+        let recorded = Urls::observed(&Vec::from_iter(recorded.iter().flat_map(|it| it.split(','))));
+        let is_listed = |url| listeners_of(entry).iter().any(|(_, listed)| listed.contains(url));
+        recorded.iter().filter(|url| !is_listed(url)).cloned().collect()
+    }
+
+    /// An interrupted start has made the listeners unknown. The `earlier` record still shows those to close.
+    pub(crate) fn recall_listeners(&mut self, id: MemberId, entry: &MemberSpec, earlier: &Self) {
+        for (key, _) in listeners_of(entry) {
+            if let Some(unknown @ None) = self.0.get_mut(&id).and_then(|own| own.get_mut(&key))
+                && !earlier.dropped(Some(id), &key, entry).is_empty()
+            {
+                *unknown = earlier.0.get(&id).and_then(|own| own.get(&key)?.clone());
+            }
+        }
+    }
+
     /// A member is about to be started with its entry. Until that is seen, it may have the old values or the new ones.
     pub(crate) fn begin_start(&mut self, id: MemberId, entry: &MemberSpec) {
         let unknown = self.changes(Some(id), entry).into_iter().map(|change| (change.key, None));
@@ -81,7 +113,9 @@ impl GivenSettings {
     /// A member was seen to run with its entry.
     pub(crate) fn confirm(&mut self, id: MemberId, entry: &MemberSpec) {
         let values = settings_of(entry).into_iter().map(|(key, value)| (key, Some(value)));
-        self.0.entry(id).or_default().extend(values);
+        let given = self.0.entry(id).or_default();
+        given.retain(|key, _| listeners_of(entry).iter().all(|(side, _)| side != key));
+        given.extend(values);
     }
 
     /// Keeps only the names, so that a setting which the file has dropped is still removed.
@@ -110,6 +144,14 @@ impl GivenSettings {
     pub(crate) fn has_unfinished_start(&self, id: MemberId) -> bool {
         self.0.get(&id).is_some_and(|given| given.values().any(Option::is_none))
     }
+}
+
+/// The listen URLs of an entry, whether they are its own or the defaults.
+pub(crate) fn listeners_of(entry: &MemberSpec) -> [(Key, &Urls); 2] {
+    [
+        (Key::named("ETCD_LISTEN_PEER_URLS"), &entry.host.listen_peer_urls),
+        (Key::named("ETCD_LISTEN_CLIENT_URLS"), &entry.host.listen_client_urls),
+    ]
 }
 
 /// Others can write the record, so only a name that `host.env` could have is taken from it.

@@ -4,6 +4,7 @@
 //! `infra0/127.0.0.11` has `data`, `etcd.log` and `etcd.pid`.
 
 mod report;
+mod started;
 
 use std::env;
 use std::fs;

@@ -33,6 +33,8 @@ pub struct Job {
     pub live: Option<LiveMember>,
     /// Its entry in the topology file. `None`: the member is being removed.
     pub entry: Option<MemberSpec>,
+    /// The listeners that a start closes, because the file has dropped them.
+    pub closes: Urls,
     /// Every member that the cluster lists, including this one, each with a unique name.
     pub members: Vec<(Name, Urls)>,
     /// The cluster's id. `None`: these members start a sandbox together.
@@ -83,6 +85,7 @@ impl Job {
             entry: plan
                 .entry_for(step)
                 .map(|entry| with_token(with_listeners(entry, plan, step.member_id), plan, step)),
+            closes: plan.closed_listeners(step),
             members: listed_members(plan, live),
             cluster: Some(live.cluster_id),
             kind: JobKind::of_step(plan, step),
@@ -107,7 +110,7 @@ impl Job {
         let before = plan.base.member(step.member_id?)?;
         let entry = job.entry.as_ref();
         let entry = entry.map(|entry| entry.before_move(before, job.place(), &plan.topology));
-        Some(Self { entry, ..job })
+        Some(Self { entry, closes: Urls::default(), ..job })
     }
 
     /// The job that would start a member where it runs now. A hook gets the variables of this job. `step` is the one
@@ -161,6 +164,7 @@ impl Job {
             task: HostTask::Start { at },
             live: None,
             entry: None,
+            closes: Urls::default(),
             members: Vec::new(),
             cluster: None,
             kind: JobKind::Change,

@@ -8,8 +8,8 @@ use crate::base::finding::{Finding, code};
 use crate::base::url::Scheme;
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Values};
-use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{Sites, variables};
+use crate::evidence::given_settings::{GivenSettings, settings_of};
+use crate::evidence::hosts::Sites;
 use crate::plan::document::Document;
 use crate::plan::host_settings::urls;
 use crate::plan::job::Job;
@@ -53,22 +53,22 @@ pub(super) fn on_hosts(
     warning(job, job.is_new(), &before, values)
 }
 
-/// For a plan that knows only the file, the member list and the record of settings.
-pub(super) fn in_file(plan: &Document, record: &GivenSettings) -> Vec<Finding> {
+/// For the starts on hosts that were not read: by the file, the member list and the record of settings.
+pub(super) fn in_file(plan: &Document, record: &GivenSettings, hosts: Option<&Sites>) -> Vec<Finding> {
     let mut all =
         plan.base.members.iter().flat_map(|it| it.client_urls.iter().chain(&it.peer_urls));
     if all.all(|url| url.scheme() != Some(Scheme::Https)) {
         return Vec::new();
     }
     let of_start = |job: &Job| {
-        let asked = variables(job.entry.as_ref()?);
+        let asked = settings_of(job.entry.as_ref()?);
         // Only the driver `process` has no settings besides those of the file.
         let is_all = plan.topology.driver.capabilities().runs_locally;
         let is_recorded = job.live.iter().any(|live| record.0.contains_key(&live.id));
         let of_peers = job.is_new() || (is_all && !is_recorded && plan.base.members.len() > 1);
         let present = |member: &LiveMember| {
             let entry = plan.topology.member(&plan.name(member)).filter(|_| of_peers);
-            let mut values = entry.map(variables).unwrap_or_default();
+            let mut values = entry.map(settings_of).unwrap_or_default();
             let recorded = record.0.get(&member.id).into_iter().flatten();
             values.extend(recorded.filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
             // Nobody turns off what is off, so without a record the check counts as on.
@@ -92,7 +92,8 @@ pub(super) fn in_file(plan: &Document, record: &GivenSettings) -> Vec<Finding> {
         after.extend(planned.filter(|(key, _)| is_known(key)).chain(asked));
         warning(job, of_peers, &before, &after)
     };
-    Job::all(plan).iter().filter(|job| job.starts()).filter_map(of_start).collect()
+    let is_unread = |job: &Job| hosts.is_none_or(|hosts| hosts.facts_of(job).is_none());
+    Job::all(plan).iter().filter(|job| job.starts() && is_unread(job)).filter_map(of_start).collect()
 }
 
 /// Whom a start is compared with: the member itself, or the others that have run. One that it replaces is the last resort.

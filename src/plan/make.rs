@@ -37,9 +37,7 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
             draft
         });
     draft.warn(warnings::of_plan(&draft, seen.evidence.hosts.is_some()));
-    if seen.evidence.hosts.is_none() {
-        draft.warn(less_tls::in_file(&draft, &seen.evidence.settings));
-    }
+    draft.warn(less_tls::in_file(&draft, &seen.evidence.settings, seen.evidence.hosts.as_ref()));
     draft.add(interrupted_move::check_is_not_moved_twice(&draft, seen));
     interrupted_move::offer_to_continue(&mut draft.plan.findings, seen);
     failed_joins::require_removal(&mut draft, request);

@@ -28,7 +28,10 @@ pub(super) fn findings(plan: &Document, evidence: &Evidence) -> Vec<Finding> {
         }
         findings.extend(need_raft_snapshots(from, to).then(|| raft_snapshot_notice(to)));
     }
-    findings.extend(removed_variables(plan, to));
+    // The checks of the hosts judge all settings.
+    if evidence.hosts.is_none() {
+        findings.extend(removed_variables(plan, to));
+    }
     findings.extend(joins_without_upgrade(plan, evidence.hosts.as_ref(), to));
     findings
 }
@@ -114,10 +117,6 @@ fn raft_snapshot_notice(Version { major, minor, .. }: Version) -> Finding {
 
 /// The variables of the file that its version lacks, whether that version is newer or older than the one that runs.
 fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
-    // A driver that probes the hosts sees all settings, and the checks of the hosts judge those.
-    if plan.topology.driver.capabilities().probes_hosts {
-        return Vec::new();
-    }
     let running = plan.base.members.iter().filter_map(|member| member.version);
     let from = running.filter(|version| *version != to).min();
     let variables = plan.topology.members.iter().flat_map(|entry| &entry.host.env);

@@ -82,6 +82,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         loop {
             let missing = match self.backend.hosts().check_started(start).await {
                 Err(why) if why.code == code::NO_PROCESS => why,
+                Err(why) if why.severity == Severity::Warning => {
+                    self.history.unverified.push(why);
+                    return Ok(());
+                }
                 checked => return checked,
             };
             if let Some(exit) = self.detect_exit().await {

@@ -1,63 +1,96 @@
 //! How a member's settings differ from what the topology file asks for.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
 use crate::config::{Key, Stored, Values};
+use crate::evidence::given_settings::listeners_of;
 use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret_values;
 use crate::topology::MemberSpec;
 
-/// The differences of one member, each as a line of text.
+/// The differences of one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Drift {
-    /// Differences between the topology file and the host. A restart with the file's settings resolves them.
-    pub from_file: Vec<String>,
+    /// How each setting differs between the topology file and the host. A restart with the file's settings resolves that.
+    pub from_file: BTreeMap<Key, String>,
     /// Differences between the stored settings and the running process, in settings that the topology file does
     /// not set.
     pub pending: Vec<String>,
 }
 
 impl Drift {
-    pub(crate) fn between(entry: &MemberSpec, facts: &HostFacts) -> Self {
-        let (mut wanted, mut drift) = (variables(entry), Self::default());
+    /// `closed` has the listeners that the file has dropped.
+    pub(crate) fn between(entry: &MemberSpec, closed: &Urls, facts: &HostFacts) -> Self {
+        let (mut wanted, mut from_file) = (variables(entry), BTreeMap::new());
         secret_values::withhold(&mut wanted);
         let stored = facts.stored.as_ref().map(Stored::values);
         let is_stale = stored.is_some() && facts.process.is_some() && facts.running().is_none();
         for (key, value) in &wanted {
-            let other = |values: Option<&Values>| {
-                let has = values?.get(key).map(String::as_str);
-                (!key.is_same(has, Some(value))).then(|| shown(has))
-            };
-            let how = match (other(facts.running()), other(stored.as_ref())) {
-                (Some(running), _) => format!("it runs with {running}"),
-                (None, Some(stored)) => format!("its next start will use {stored}"),
-                (None, None) if is_stale => {
-                    "etcd was started before its configuration file last changed".to_owned()
-                }
-                (None, None) => continue,
-            };
-            drift.from_file.push(format!("{key}: {how}, and the file says {}", shown(Some(value))));
+            let how = where_it_differs(key, facts, |has| !key.is_same(has, Some(value)));
+            let stale = || "etcd was started before its configuration file last changed".to_owned();
+            let how = how.or_else(|| is_stale.then(stale));
+            from_file.extend(how.map(|how| (key.clone(), and_the_file(&how, value))));
         }
-        for (key, listeners) in entry.own_listeners() {
-            let key = Key::from_variable(key);
-            let has = facts.running().or(stored.as_ref()).map(|values| values.get(&key));
-            let Some(has) = has.map(|has| has.map_or("", String::as_str)) else { continue };
-            let present = Urls::observed(&has.split(',').collect::<Vec<_>>());
-            if !listeners.iter().all(|url| present.iter().any(|listener| covers(listener, url)))
-                || present.iter().any(|url| has_other_scheme(url, listeners))
-            {
-                let has = shown(Some(has));
-                drift
-                    .from_file
-                    .push(format!("{key}: it has {has}, and the file says `{listeners}`"));
+        for (key, listeners) in listeners_of(entry) {
+            let is_own = entry.own_listeners().any(|(own, _)| own == key.as_str());
+            let serves = |present: &Urls| listeners.iter().all(|url| present.iter().any(|it| covers(it, url)));
+            // The default listeners are only a guess, unless the process has them.
+            let is_needed = is_own || facts.running().is_some_and(|running| serves(&listed(running.get(&key).map(String::as_str))));
+            let differs = |has: Option<&str>| {
+                let present = &listed(has);
+                (is_needed && !serves(present))
+                    || present.iter().any(|url| closed.contains(url) || (is_own && has_other_scheme(url, listeners)))
+            };
+            let how = where_it_differs(&key, facts, differs);
+            from_file.extend(how.map(|how| (key, and_the_file(&how, &listeners.to_string()))));
+        }
+        let edits = stored.as_ref().zip(facts.running()).map(|(stored, running)| edits(stored, running));
+        let mut pending = Vec::new();
+        for Edit { key, now, next } in edits.into_iter().flatten() {
+            if let Some(value) = own_field(entry, key).filter(|it| !key.is_same(Some(it), next)) {
+                let how = format!("its next start will use {}", shown(next));
+                from_file.insert(key.clone(), and_the_file(&how, &value));
+            } else if !wanted.contains_key(key) && !from_file.contains_key(key) {
+                let (now, next) = (shown(now), shown(next));
+                pending.push(format!("{key}: it runs with {now}, and its next start will use {next}"));
             }
         }
-        if let (Some(stored), Some(running)) = (&stored, facts.running()) {
-            drift.pending = pending(stored, running, &wanted);
-        }
-        drift
+        Self { from_file, pending }
     }
+
+    /// One line for each difference from the file.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        self.from_file.iter().map(|(key, how)| format!("{key}: {how}"))
+    }
+}
+
+/// The value of the process if it `differs`, or else the stored one.
+fn where_it_differs(key: &Key, facts: &HostFacts, differs: impl Fn(Option<&str>) -> bool) -> Option<String> {
+    let running = facts.running().map(|values| ("it runs with", values.get(key).map(String::as_str)));
+    let stored = facts.stored.as_ref().map(|stored| ("its next start will use", stored.get(key)));
+    let (words, has) = running.into_iter().chain(stored).find(|(_, has)| differs(*has))?;
+    Some(format!("{words} {}", shown(has)))
+}
+
+fn and_the_file(how: &str, value: &str) -> String {
+    format!("{how}, and the file says {}", shown(Some(value)))
+}
+
+fn listed(urls: Option<&str>) -> Urls {
+    Urls::observed(&Vec::from_iter(urls.iter().flat_map(|urls| urls.split(','))))
+}
+
+/// What an entry says about a setting that has a field of its own.
+fn own_field(entry: &MemberSpec, key: &Key) -> Option<String> {
+    let fields = [
+        (Key::NAME, Some(entry.name.to_string())),
+        (Key::ADVERTISE_CLIENT_URLS, Some(entry.client_urls.to_string())),
+        (Key::DATA_DIR, entry.host.data_dir.clone()),
+        (Key::WAL_DIR, entry.host.wal_dir.clone()),
+    ];
+    fields.into_iter().find(|(own, _)| own == key)?.1
 }
 
 /// `host.env` of an entry, with its name and address filled in.
@@ -97,18 +130,19 @@ pub(crate) fn has_other_scheme(present: &Url, wanted: &Urls) -> bool {
     !wanted.contains(present) && wanted.iter().any(|url| url.is_at(present))
 }
 
-fn pending(stored: &Values, running: &Values, wanted: &Values) -> Vec<String> {
+/// A stored setting that has changed since the process started.
+struct Edit<'a> {
+    key: &'a Key,
+    now: Option<&'a str>,
+    next: Option<&'a str>,
+}
+
+fn edits<'a>(stored: &'a Values, running: &'a Values) -> impl Iterator<Item = Edit<'a>> {
     let only_running = running.keys().filter(|key| !stored.contains_key(*key));
-    let keys = stored.keys().chain(only_running);
-    let mut lines = Vec::new();
-    for key in keys.filter(|key| key.flag().is_some() && !wanted.contains_key(*key)) {
+    stored.keys().chain(only_running).filter(|key| key.flag().is_some()).filter_map(|key| {
         let [next, now] = [stored, running].map(|values| values.get(key).map(String::as_str));
-        if !key.is_same(now, next) {
-            let (now, next) = (shown(now), shown(next));
-            lines.push(format!("{key}: it runs with {now}, and its next start will use {next}"));
-        }
-    }
-    lines
+        (!key.is_same(now, next)).then_some(Edit { key, now, next })
+    })
 }
 
 fn shown(value: Option<&str>) -> String {

@@ -108,7 +108,7 @@ fn read_headers(path: &str) -> DataDirectory {
 }
 
 /// The process of a pid file, unless its id has been reused by one that works in another folder.
-fn process_in(file: &Path) -> Option<(u32, RunState)> {
+pub(super) fn process_in(file: &Path) -> Option<(u32, RunState)> {
     let pid: u32 = fs::read_to_string(file).ok()?.trim().parse().ok()?;
     let folder = fs::read_link(format!("/proc/{pid}/cwd")).ok()?;
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;

@@ -35,6 +35,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
             "GUESSED",
             job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect::<Vec<_>>().join(" "),
         ),
+        ("CLOSED", job.closes.to_strings().join(" ")),
         ("WRITES", yes_or_no(host.may_write_settings)),
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
         ("VERSION", version.map(|version| version.to_string()).unwrap_or_default()),

@@ -4,20 +4,21 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::cluster::action::HostTask;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{DataState, Drift, HostFacts, SettingChange};
+use crate::evidence::hosts::{DataState, HostFacts, SettingChange};
 use crate::machines::script::{Host, Script};
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::Probed;
+use crate::machines::verify_start;
 use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::start_obstacles::{Obstacle, Occasion, Start, obstacles};
-use crate::topology::{DataPolicy, MemberSpec, SettingsPolicy};
+use crate::topology::{DataPolicy, SettingsPolicy};
 
 /// How often the host is probed for the effect of a start, at intervals of one second.
 const PROBES_AFTER_START: usize = 20;
@@ -90,23 +91,16 @@ impl SshDriver {
         self.check_start(restart, &mut self.probe(restart).await?).await.map(drop)
     }
 
-    /// A wrapper may take any time to start etcd, and only that process shows which settings it has passed on.
     pub(in crate::machines) async fn check_started(&self, start: &Job) -> Result<(), Finding> {
-        let entry = with_settings(start).filter(|_| !self.restarts_on_old_host(start));
-        let Some(entry) = entry else { return Ok(()) };
+        if self.restarts_on_old_host(start) {
+            return Ok(());
+        }
         let facts = self.probe(start).await?.facts;
         if facts.process.is_some() {
-            return has_settings(entry, &facts);
+            return verify_start::compare(start, facts);
         }
         self.client.recent.forget();
-        let message = format!(
-            "{} was started, but no etcd has opened its data on `{}`",
-            start.member,
-            start.place().host
-        );
-        Err(Finding::not_yet(code::NO_PROCESS, message).help(
-            "if its start is only slow, raise `--step-timeout`, and run the same command again",
-        ))
+        Err(verify_start::no_process(start))
     }
 
     pub(in crate::machines) fn data_directory(&self, job: &Job) -> Option<String> {
@@ -148,7 +142,7 @@ impl SshDriver {
         }
         let old_pid = probed.facts.process.as_ref().map(|process| process.pid);
         self.client.run(&Script::over_ssh(job, &host), &mut |line| say(line.into())).await?;
-        if gets_settings {
+        if gets_settings && verify_start::is_needed(job) {
             let is_replaced = job.op().restarts() || !host.files.is_empty();
             self.verify_settings(job, old_pid.filter(|_| is_replaced)).await?;
         }
@@ -224,7 +218,6 @@ impl SshDriver {
 
     /// Waits for the old process to go, and fails if the host then shows other settings than the topology file.
     async fn verify_settings(&self, job: &Job, old_pid: Option<u32>) -> Result<(), Finding> {
-        let Some(entry) = with_settings(job) else { return Ok(()) };
         let is_old = |facts: &HostFacts| {
             old_pid.is_some() && facts.process.as_ref().map(|process| process.pid) == old_pid
         };
@@ -236,24 +229,8 @@ impl SshDriver {
             self.wait_for_change().await;
             facts = self.probe(job).await?.facts;
         }
-        has_settings(entry, &facts)
+        // `check_started` gives the warning.
+        let failure = verify_start::compare(job, facts).err();
+        failure.filter(|why| why.severity > Severity::Warning).map_or(Ok(()), Err)
     }
-}
-
-/// The job's entry, if it asks for settings that only the host can show.
-fn with_settings(job: &Job) -> Option<&MemberSpec> {
-    let entry = job.entry.as_ref()?;
-    (!entry.host.env.is_empty() || entry.own_listeners().next().is_some()).then_some(entry)
-}
-
-fn has_settings(entry: &MemberSpec, facts: &HostFacts) -> Result<(), Finding> {
-    let differences = Drift::between(entry, facts).from_file;
-    if differences.is_empty() {
-        return Ok(());
-    }
-    let message =
-        format!("{} was started, but its settings differ from the topology file", entry.name);
-    Err(Finding::error("E0518", message)
-        .details(differences)
-        .help("correct the unit or manifest that starts etcd on that host, and run the same command again"))
 }

@@ -1,5 +1,5 @@
 //! The URLs that a member listens on: those of the topology file, merged with the additional URLs that the
-//! member already has or inherits from its peer.
+//! member already has or inherits from its peer. Those that the file has dropped are closed.
 
 use std::collections::BTreeSet;
 
@@ -49,10 +49,14 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
     for side in sides {
         let is_default = entry.own_listeners().all(|(key, _)| key != side.key.as_str());
         let values = if inherited.contains_key(&side.key) { inherited } else { &own };
-        let present = urls(values, &side.key);
+        let listed = urls(values, &side.key);
+        let present: Urls = listed.iter().filter(|url| !job.closes.contains(url)).cloned().collect();
+        let is_in_use = facts.running().is_none_or(|running| urls(running, &side.key) == present);
         // If a healthy member keeps its advertised URLs, its current listeners are proven to serve them, even
         // behind NAT.
         let works = is_default
+            && is_in_use
+            && present == listed
             && side.before == Some(side.advertised)
             && live.is_some_and(|live| live.health == Health::Healthy);
         let value = if works { present } else { side.merge(&present, is_default, facts) };

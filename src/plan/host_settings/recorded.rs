@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, code};
-use crate::cluster::member::Name;
+use crate::base::url::Urls;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
@@ -151,17 +152,39 @@ impl Document {
     /// The entry of a step's member, with an empty value for each setting that the step removes.
     pub(crate) fn entry_for(&self, step: &Step) -> Option<MemberSpec> {
         let mut entry = self.topology.member(&step.action.member)?.clone();
-        if let (Some(base), Some(id)) = (self.settings_base(), step.member_id)
-            && step.op().starts()
-        {
-            let mut given = base.given.clone();
-            // Another host may still have a setting that was removed from this one.
-            if self.arrives(step) {
-                given.forget_values();
-            }
+        let Some(base) = self.settings_base().filter(|_| step.op().starts()) else { return Some(entry) };
+        let mut given = base.given.clone();
+        // Another host may still have a setting that was removed from this one.
+        if self.arrives(step) {
+            given.forget_values();
+        }
+        for id in step.member_id.into_iter().chain(self.predecessor(step)) {
             given.add_removals(id, &mut entry);
         }
+        // A new member copies settings from a peer, which may have yet to lose them.
+        let copies = self.topology.driver.capabilities().probes_hosts && self.is_first_start_of_learner(step);
+        for peer in self.steps.iter().filter(|peer| copies && peer.op().restarts()) {
+            for removed in self.changed_settings(peer).into_iter().filter(|it| it.to.is_empty()) {
+                entry.host.env.entry(removed.key.to_string()).or_default();
+            }
+        }
         Some(entry)
+    }
+
+    /// The listeners that a step closes.
+    pub(crate) fn closed_listeners(&self, step: &Step) -> Urls {
+        let base = self.settings_base().filter(|_| step.op().applies_settings());
+        let own = base.zip(self.topology.member(&step.action.member));
+        let closed = own.zip(self.predecessor(step).or(step.member_id));
+        closed.map(|((base, entry), id)| base.given.closed_listeners(id, entry)).unwrap_or_default()
+    }
+
+    /// The member that a step's member replaces on the same host, where it finds that member's settings.
+    fn predecessor(&self, step: &Step) -> Option<MemberId> {
+        let mut replaced = self.changes.iter().filter(|change| change.kind.removes());
+        let change = replaced.find(|change| change.entry.as_ref() == Some(&step.action.member))?;
+        let (new, old) = (self.wanted(change)?, self.live(change)?);
+        new.peer_urls.shares_host(&old.peer_urls).then_some(old.id)
     }
 
     /// Adds to a record what `--sync-settings` has found on the hosts.

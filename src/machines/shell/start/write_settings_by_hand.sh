@@ -12,6 +12,13 @@ listen() {
   echo "$1"
 }
 
+# still_open PRESENT: without the listeners that the file has dropped.
+still_open() {
+  echo "$1" | tr , '\n' | while read -r url; do
+    case " $CLOSED " in *" $url "*) ;; *) echo "$url" ;; esac
+  done | paste -s -d , -
+}
+
 # narrowed WANTED PRESENT: 0.0.0.0 only stands for a host name, so the address that etcd listens on takes its place.
 narrowed() {
   port=${1##*//0.0.0.0:}
@@ -35,7 +42,7 @@ compare_settings() {
       name=${line%%=*} new=${line#*=}
       setting "$name"
       case " $GUESSED " in *" $name "*) new=$(narrowed "$new" "$value") ;; esac
-      case $name in ETCD_LISTEN_*) new=$(listen "$new" "$value") ;; esac
+      case $name in ETCD_LISTEN_*) new=$(listen "$new" "$(still_open "$value")") ;; esac
       [ "$new" = "$value" ] || echo "$name=$new"
     done
   )

@@ -1,0 +1,58 @@
+//! The settings that a local etcd really runs with. A wrapper or an inherited variable may have changed them.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::ProcessDriver;
+use super::report::process_in;
+use crate::base::finding::Finding;
+use crate::config::{self, Key, Values};
+use crate::evidence::hosts::{HostFacts, RunningEtcd, variables};
+use crate::evidence::secret_values;
+use crate::machines::verify_start;
+use crate::plan::job::Job;
+use crate::storage;
+
+impl ProcessDriver {
+    pub(in crate::machines) fn check_started(&self, start: &Job) -> Result<(), Finding> {
+        let data = PathBuf::from(self.data_directory(start));
+        let started = process_in(&data.with_file_name("etcd.pid")).map(|(pid, _)| pid);
+        // The run reports an etcd that has exited.
+        if !storage::is_in_use(&data) {
+            return started.map_or(Ok(()), |_| Err(verify_start::no_process(start)));
+        }
+        let Some(pid) = holder(&data.join("member/snap/db"), started) else {
+            return Err(verify_start::not_verified(start));
+        };
+        let settings = settings_of(pid, &start.entry.as_ref().map(variables).unwrap_or_default());
+        let process = RunningEtcd { pid, settings, is_supervised: true, has_deleted_database: false };
+        verify_start::compare(start, HostFacts { process: Some(process), ..HostFacts::default() })
+    }
+}
+
+/// The process that has a database open: the one that was `started`, unless that is a wrapper.
+fn holder(database: &Path, started: Option<u32>) -> Option<u32> {
+    let database = database.canonicalize().ok()?;
+    let all = fs::read_dir("/proc").ok()?.flatten();
+    let all = all.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    started.into_iter().chain(all).find(|pid| {
+        let mut open = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+        open.any(|file| fs::read_link(file.path()).is_ok_and(|name| name == database))
+    })
+}
+
+/// `None`: they cannot be read, or are in a configuration file.
+fn settings_of(pid: u32, wanted: &Values) -> Option<Values> {
+    let words = |name| {
+        let bytes = fs::read(format!("/proc/{pid}/{name}")).ok()?;
+        Some(Vec::from_iter(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned)))
+    };
+    let environment = words("environ")?;
+    let pairs = environment.iter().filter_map(|variable| variable.split_once('='));
+    let environment = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let mut values = config::of_process(&words("cmdline")?, &environment, |key| wanted.contains_key(key));
+    for (key, value) in &mut values {
+        *value = secret_values::redacted(key, value, wanted);
+    }
+    (!values.contains_key(&Key::CONFIG_FILE)).then_some(values)
+}

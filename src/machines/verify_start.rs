@@ -1,0 +1,39 @@
+//! Whether a process that was just started has the settings that the plan has shown.
+
+use crate::base::finding::{Finding, code};
+use crate::evidence::hosts::{Drift, HostFacts};
+use crate::plan::job::Job;
+
+/// Whether a start has settings that only the host can show.
+pub(super) fn is_needed(start: &Job) -> bool {
+    start.entry.as_ref().is_some_and(|entry| {
+        !entry.host.env.is_empty() || entry.own_listeners().next().is_some() || !start.closes.is_empty()
+    })
+}
+
+/// An error for a difference that was seen. A warning if the settings of the process cannot be read.
+pub(super) fn compare(start: &Job, mut facts: HostFacts) -> Result<(), Finding> {
+    let Some(entry) = &start.entry else { return Ok(()) };
+    let unread = facts.process.take_if(|process| process.settings.is_none());
+    let drift = Drift::between(entry, &start.closes, &facts);
+    if drift.from_file.is_empty() {
+        return unread.map_or(Ok(()), |_| Err(not_verified(start)));
+    }
+    let message = format!("{} was started, but its settings differ from the topology file", entry.name);
+    Err(Finding::error("E0518", message)
+        .details(drift.lines())
+        .help("correct the unit, manifest or wrapper that starts etcd on that host, and run the same command again"))
+}
+
+pub(super) fn not_verified(start: &Job) -> Finding {
+    Finding::warning("W0514", format!("the settings of {} were not verified after its start", start.member))
+        .detail("its process cannot be read, or it uses a configuration file that is unknown or has changed since")
+}
+
+/// *Not yet*: a wrapper may take any time to start etcd, and only that process shows which settings it has passed on.
+pub(super) fn no_process(start: &Job) -> Finding {
+    let (member, host) = (&start.member, &start.place().host);
+    let message = format!("{member} was started, but no etcd has opened its data on `{host}`");
+    Finding::not_yet(code::NO_PROCESS, message)
+        .help("if its start is only slow, raise `--step-timeout`, and run the same command again")
+}
