@@ -9,7 +9,7 @@ inputs:
   files:
     description: Topology files and folders, one on each line. That is the order of the rollout, unless `etcdplan-order.txt` has one
   flags:
-    description: Flags for both `etcdplan plan` and `etcdplan apply`, such as `--check-hosts`
+    description: Flags for both `etcdplan plan` and `etcdplan apply`, such as `--refresh`
   apply-flags:
     description: Flags for only `etcdplan apply`, such as `--timeout 2h`
   expect:

@@ -17,7 +17,7 @@ plan_request() {
     merge_target
   fi
   git diff --name-only --relative --no-renames -z "$base" HEAD -- >"$work/changed"
-  decide plan --changed "$work/changed"
+  decide plan "$by_record" --changed "$work/changed"
 }
 
 # GitLab may check out only the branch, and a repeated job on GitHub gets the merge of its first attempt.
@@ -38,7 +38,7 @@ apply_branch() {
   git merge-base --is-ancestor "$commit" "$newest" || stop 1 "Nothing was applied: $commit is no longer on $(code "$branch")."
   git checkout --quiet --detach "$commit"
   base=${previous_commit:-$(git rev-parse --verify --quiet "$commit^" || true)}
-  decide apply --yes "${apply_flags[@]}"
+  decide apply "$by_record" --yes "${apply_flags[@]}"
 }
 
 # A run that has waited, or is repeated, starts from an old commit. Its files would undo what was merged since.
@@ -51,7 +51,7 @@ run_manually() {
 }
 
 check_drift() {
-  run_on_files plan "${flags[@]}" --detailed-exitcode --write "markdown=$work/plan.md" --write "json=$work/plans.json"
+  run_on_files plan "$by_record" "${flags[@]}" --detailed-exitcode --write "markdown=$work/plan.md" --write "json=$work/plans.json"
   [ "$signals" = 0 ] || stop 130 "The job was cancelled while it was planning."
   [ ! -e "$work/plan.md" ] || summarize "$(<"$work/plan.md")"
   # `plan` exits with 0 if an unfinished apply has left no work. A worse code below replaces this one.

@@ -90,7 +90,7 @@ forge_write_comment() {
 
 # The action with only the input `file`: one comment for that file in every pull request.
 comment_on_one_file() {
-  etcdplan plan "--file=${paths[0]}" "${flags[@]}" --format markdown --write "json=$work/plans.json" \
+  etcdplan plan "--file=${paths[0]}" "$by_record" "${flags[@]}" --format markdown --write "json=$work/plans.json" \
     >"$work/summary.md" || job_exit=$?
   [ "$signals" != 0 ] || repeat post_for_one_file
 }

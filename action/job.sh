@@ -37,6 +37,8 @@ read_inputs() {
   # These are only split into words. No shell ever evaluates them.
   read -ra flags <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_FLAGS:-}")"
   read -ra apply_flags <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_APPLY_FLAGS:-}")"
+  # Runners may lack sudo, and a review must have the same ids as its apply. A later --refresh overrides this.
+  by_record=--no-refresh
   read -r expected_ids <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_EXPECT:-}")"
   # Hooks and drivers do not inherit the token.
   export -n ETCDPLAN_CI_TOKEN

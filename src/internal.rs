@@ -58,7 +58,9 @@ pub use crate::evidence::databases::Database;
 pub use crate::evidence::disks::DiskInspections;
 pub use crate::evidence::features::Features;
 pub use crate::evidence::given_settings::GivenSettings;
-pub use crate::evidence::hosts::{ApiReadiness, ApiServer, ControlPlane, HostReport, Sites};
+pub use crate::evidence::hosts::{
+    ApiReadiness, ApiServer, ControlPlane, HostReport, HostSection, Sites,
+};
 pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};

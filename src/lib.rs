@@ -55,7 +55,7 @@
 //! | The cluster and the host are the ones that the file means. | `plan/cluster_identity.rs`, `machines/data_owner.rs` |
 //! | A plan acts only on what it has found or left. | `plan/progress/stale/` |
 //! | Missing evidence is not good news. | `plan/divergence.rs`, `plan/preparation.rs` |
-//! | What can be known is checked before a member stops. | `apply/before_first_step.rs`, `Machines::prepare_restore` |
+//! | What can be known is checked before a member stops. | `gather/planning.rs`, `apply/before_first_step.rs` |
 //! | A surprise stops the run. | `plan/progress/stale/health.rs` |
 //! | No guard blocks its own remedy. | `plan/advice.rs`, and the tests follow each help |
 //! | The plan is the whole truth. | `apply/run.rs` sends only its steps, and `plan/hooks.rs` places the hooks |
@@ -107,6 +107,7 @@
 //! | | When is a member given another health than it has? | `plan/assumed_health.rs` |
 //! | | What does a `changeID` cover? | `plan/change_id.rs`; `apply/expected_change_id.rs` checks it |
 //! | | Which members restart for their settings? | `plan/host_settings/sync.rs`, `plan/host_settings/recorded.rs` |
+//! | | Which drift refuses a plan, and which only warns? | `plan/host_settings/sync.rs`, `plan/preflight/bystanders.rs` |
 //! | safety | How many voters may fail during a step? | `safety/quorum.rs` |
 //! | | What does a defragmentation do to the quorum? | `safety/defragmentation.rs` |
 //! | | Does the database fit the quota of a start? | `safety/quota.rs`; `plan/quotas.rs` finds both |
@@ -131,6 +132,8 @@
 //! | | Which survivor does it pick? | `plan/recovery/choose_survivor.rs` |
 //! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |
 //! | hosts | Will etcd run on this host? | `plan/start_obstacles.rs` |
+//! | | Does a member run where the file says? | `machines/ssh/probe/relocation.rs`, `evidence/hosts/relocation.rs` |
+//! | | Did a start get the planned settings? | `machines/verify_start.rs` |
 //! | | Do its settings fit each other? | `config/conflicting_settings.rs`; `machines/trial_start.rs` asks etcd |
 //! | | Why is a member down, and what is the remedy? | `diagnosis/outage/main_cause.rs`, `diagnosis/outage/remedy.rs` |
 //! | | Which change of members was left half done? | `diagnosis/outage/membership.rs` |

@@ -61,6 +61,7 @@ pub(crate) use repeats::without_repeats;
 pub use status::status;
 pub(crate) use status::{FileStatus, HostStatus, Status};
 
+pub(crate) use finding_order::concerns_data_or_tls;
 pub(crate) use steps::checked_title;
 pub use steps::title;
 pub use text::text;

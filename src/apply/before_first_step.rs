@@ -33,7 +33,7 @@ pub trait Notices: Send {
 /// Where a plan comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlanAge {
-    /// This command has made it.
+    /// This command has made it, and has checked its hosts for that.
     Fresh,
     /// It was saved, so its evidence may be outdated.
     Saved,
@@ -74,13 +74,18 @@ pub async fn check_before_first_step(
     notices.warn(&by_todays_rules);
     check_is_alone(plan, cluster).await?;
     check_rights(plan, cluster).await?;
-    let checked = check_hosts(plan, cluster, hosts).await;
+    let checked = match age {
+        PlanAge::Fresh => Ok(Vec::new()),
+        PlanAge::Saved => check_hosts(plan, cluster, hosts).await,
+    };
     hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
     let mut warnings = checked.map_err(|mut refusals| {
         plan.check_advice(&plan.base, &mut refusals);
         refusals
     })?;
-    warnings.extend(judge_starts(plan, age, cluster, hosts).await?);
+    if age == PlanAge::Saved {
+        warnings.extend(judge_starts(plan, cluster, hosts).await?);
+    }
     warnings
         .retain(|warning| !plan.findings.contains(warning) && !by_todays_rules.contains(warning));
     if plan.goal().has_backup {
@@ -236,14 +241,11 @@ fn only_root_moves_leader(version: Version) -> bool {
 /// expired, and its database may have grown. A recovery is judged once its disks are read again.
 async fn judge_starts(
     plan: &Document,
-    age: PlanAge,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let mut evidence = Evidence { quotas_on_hosts: hosts.next_quotas(), ..Evidence::default() };
-    let is_needed = plan.purpose() == Purpose::Change
-        && plan.has_step(Op::starts)
-        && (age == PlanAge::Saved || !evidence.quotas_on_hosts.is_empty());
+    let is_needed = plan.purpose() == Purpose::Change && plan.has_step(Op::starts);
     // If the cluster does not answer, or the plan is stale, the run reports that.
     if is_needed
         && let Ok(live) = cluster.look().await
@@ -251,8 +253,7 @@ async fn judge_starts(
         && live.apply_since(&plan.base, &plan.plan_id).is_none()
     {
         let starts_again = |step: &Step| step.op().starts() && step.member_id.is_some();
-        if age == PlanAge::Saved && plan.base.has_tls_peers() && plan.steps.iter().any(starts_again)
-        {
+        if plan.base.has_tls_peers() && plan.steps.iter().any(starts_again) {
             evidence.certificates = cluster.fresh_certificates(&live, &plan.topology).await;
         }
         return permit(plan.judge_remaining_steps(&Recording { live, evidence }));

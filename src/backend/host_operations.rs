@@ -44,6 +44,9 @@ pub trait HostOperations {
         plan: &Document,
     ) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
 
+    /// What that check has seen, and the settings that it has approved. `None`: this driver does not probe hosts.
+    fn checked(&self) -> Option<hosts::HostSection>;
+
     /// The quota that each start will run with, as far as that check has found it in the hosts' settings.
     fn next_quotas(&self) -> BTreeMap<Name, Size>;
 

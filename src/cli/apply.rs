@@ -31,6 +31,7 @@ use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
 use crate::cli::{Exit, block_on, fleet};
 use crate::etcd::Cluster;
+use crate::evidence::hosts::HostSection;
 use crate::gather::look::look;
 use crate::gather::planning::EvidenceFlags;
 use crate::machines::Machines;
@@ -39,7 +40,7 @@ use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
 
 use conclusion::{conclude, print_new_cluster_id, reservation};
-use confirmation::{check_can_ask, confirm};
+use confirmation::{check_can_ask, check_was_confirmed, confirm};
 use recorder::{Form, Recorder};
 pub(super) use result::ApplyResult;
 
@@ -55,17 +56,23 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
         return several::run(args, console);
     }
     if args.format == TextOrJson::Text {
-        return apply_one(args, &Recorder::unused(), console);
+        return apply_one(args, None, &Recorder::unused(), console);
     }
     let recorder = Recorder::start(Form::Document, args.expected_ids().next().cloned(), console)?;
     let recording = Console { final_result: Some(recorder), ..console };
-    let exit =
-        apply_one(args, recorder, recording).unwrap_or_else(|findings| recording.fail(&findings));
+    let exit = apply_one(args, None, recorder, recording)
+        .unwrap_or_else(|findings| recording.fail(&findings));
     recorder.print(exit, console);
     Ok(exit)
 }
 
-fn apply_one(args: &Apply, recorder: &Recorder, console: Console) -> Result<Exit, Vec<Finding>> {
+/// `confirmed` has the findings that were shown before a prompt for several clusters.
+fn apply_one(
+    args: &Apply,
+    confirmed: Option<&[Finding]>,
+    recorder: &Recorder,
+    console: Console,
+) -> Result<Exit, Vec<Finding>> {
     check_can_ask(args, console)?;
     if args.expected_ids().count() > 1 {
         return Err(
@@ -73,7 +80,7 @@ fn apply_one(args: &Apply, recorder: &Recorder, console: Console) -> Result<Exit
         );
     }
     let (wanted, input) = &read_input(args, console)?;
-    block_on(Box::pin(OneApply { args, wanted, input, recorder, console }.run()))
+    block_on(Box::pin(OneApply { args, wanted, input, confirmed, recorder, console }.run()))
 }
 
 fn read_input(args: &Apply, console: Console) -> Result<(Wanted, Input), Vec<Finding>> {
@@ -93,6 +100,7 @@ struct OneApply<'a> {
     args: &'a Apply,
     wanted: &'a Wanted,
     input: &'a Input,
+    confirmed: Option<&'a [Finding]>,
     recorder: &'a Recorder,
     console: Console,
 }
@@ -102,7 +110,7 @@ impl OneApply<'_> {
         let Self { args, wanted, recorder, console, .. } = self;
         let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
         let cluster = args.connection.cluster(Some(wanted), console).await?;
-        let (plan, age) = self.show_plan(&cluster, &mut machines).await?;
+        let (plan, age) = self.plan(&cluster, &mut machines).await?;
         recorder.record(|result| result.set_plan(&plan));
         let cluster = Arc::new(client_for(&plan, cluster)?);
         let ended = Box::pin(self.check_and_perform(&plan, age, &cluster, machines)).await;
@@ -114,29 +122,26 @@ impl OneApply<'_> {
         ended
     }
 
-    /// Prints the saved plan, or makes one and prints that.
-    async fn show_plan(
+    /// The saved plan, or a new one for which the hosts were checked.
+    async fn plan(
         self,
         cluster: &Cluster,
         machines: &mut Machines,
     ) -> Result<(Document, PlanAge), Vec<Finding>> {
         let Self { args, wanted, input, console, .. } = self;
         let request = match input {
-            Input::SavedPlan(plan) => {
-                print(&**plan, Format::Text, args.verbose, console)?;
-                // A fresh plan has these warnings among its findings.
-                console.report(&wanted.warnings);
-                return Ok(((**plan).clone(), PlanAge::Saved));
-            }
+            Input::SavedPlan(plan) => return Ok(((**plan).clone(), PlanAge::Saved)),
             Input::File(request) => request,
         };
         let patience = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout).0;
         let patience = args.timeout.map_or(patience, |timeout| patience.min(timeout.0));
-        let flags =
-            EvidenceFlags { checks_hosts: args.hosts.check_hosts, skips_hashes: args.no_verify };
+        let flags = EvidenceFlags {
+            checks_hosts: args.hosts.check_hosts,
+            is_for_apply: true,
+            skips_hashes: args.no_verify,
+        };
         let plan =
             plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
-        print(&plan, Format::Text, args.verbose, console)?;
         Ok((plan, PlanAge::Fresh))
     }
 
@@ -147,11 +152,21 @@ impl OneApply<'_> {
         cluster: &Arc<Cluster>,
         mut machines: Machines,
     ) -> Result<Exit, Vec<Finding>> {
-        let Self { args, input, recorder, mut console, .. } = self;
+        let Self { args, wanted, input, confirmed, recorder, console } = self;
+        // A fresh plan has the warnings about its file among its findings.
+        let warnings = if age == PlanAge::Saved { wanted.warnings.clone() } else { Vec::new() };
+        let mut checks = Checks { console, warnings };
+        let options = self.check(plan, age, cluster, &mut machines, &mut checks).await;
+        let checked = machines.checked_hosts().filter(|_| options.is_ok());
+        recorder.record(|result| {
+            result.add_findings(&checks.warnings);
+            result.add_findings(&checked.iter().flat_map(HostSection::diffs).collect::<Vec<_>>());
+        });
+        let shown = plan.as_checked(checks.warnings, checked);
+        print(&shown, Format::Text, args.verbose, console)?;
+        let options = options?;
+
         let expected = args.expected_ids().next().map(String::as_str);
-        if let Some(id) = expected {
-            check_is_expected(plan, id, &**cluster).await?;
-        }
         let say = &mut |line| console.note(line);
         if let Some(exit) = end_without_run(plan, input.task(), expected, cluster, say).await {
             if plan.applyable {
@@ -160,10 +175,29 @@ impl OneApply<'_> {
             }
             return Ok(exit);
         }
-        let options = options(args, plan)?;
-        check_before_first_step(plan, age, &**cluster, &mut machines, &mut console).await?;
+        confirmed.map_or(Ok(()), |confirmed| check_was_confirmed(&shown, confirmed))?;
         confirm(plan, args, console)?;
         Box::pin(self.perform(plan, options, Arc::clone(cluster), machines)).await
+    }
+
+    /// All that can be known before the prompt. The plan is printed afterwards, with the warnings.
+    async fn check(
+        self,
+        plan: &Document,
+        age: PlanAge,
+        cluster: &Cluster,
+        machines: &mut Machines,
+        checks: &mut Checks,
+    ) -> Result<RunOptions, Vec<Finding>> {
+        if let Some(id) = self.args.expected_ids().next() {
+            check_is_expected(plan, id, cluster).await?;
+        }
+        if !plan.applyable || !plan.needs_run() {
+            return Ok(RunOptions::from(&**plan));
+        }
+        let options = options(self.args, plan)?;
+        check_before_first_step(plan, age, cluster, machines, checks).await?;
+        Ok(options)
     }
 
     /// Runs a plan that is confirmed, and says how it has ended.
@@ -211,6 +245,22 @@ impl Input {
             Self::SavedPlan(_) => None,
             Self::File(request) => Some(&request.task),
         }
+    }
+}
+
+/// Collects the warnings of the checks, so that they are printed with the plan.
+struct Checks {
+    console: Console,
+    warnings: Vec<Finding>,
+}
+
+impl Notices for Checks {
+    fn say(&mut self, line: Text) {
+        self.console.note(line);
+    }
+
+    fn warn(&mut self, warnings: &[Finding]) {
+        self.warnings.extend_from_slice(warnings);
     }
 }
 

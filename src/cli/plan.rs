@@ -163,7 +163,8 @@ impl<'a> OneFile<'a> {
         let request = request(wanted, &args.requests, args.hosts);
         let Some(recording) = &args.live else {
             let cluster = args.connection.cluster(Some(wanted), console).await?;
-            let flags = EvidenceFlags { checks_hosts: args.hosts.check_hosts, skips_hashes: false };
+            let flags =
+                EvidenceFlags { checks_hosts: args.hosts.check_hosts, ..EvidenceFlags::default() };
             let patience = wanted.topology.policy.step_timeout.0;
             let machines = &mut wanted.machines(console)?;
             return plan_file(wanted, &request, flags, patience, (&cluster, machines), console)
@@ -175,7 +176,8 @@ impl<'a> OneFile<'a> {
             recording.clone()
         };
         let live = file::observation(&recording)?;
-        if (args.hosts.check_hosts || args.hosts.sync_settings) && live.evidence.hosts.is_none() {
+        let HostFlags { refresh, check_hosts, sync_settings, .. } = args.hosts;
+        if (refresh || check_hosts || sync_settings) && live.evidence.hosts.is_none() {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
             return Err(Finding::error(code::USAGE, message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
@@ -232,6 +234,8 @@ impl<'a> OneFile<'a> {
                         "bootstrap",
                         "downgrade",
                         "destroy",
+                        "refresh",
+                        "no_refresh",
                         "check_hosts",
                         "sync_settings",
                     ];
@@ -295,14 +299,15 @@ pub(super) fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) ->
         downgrade: requests.downgrade,
         sync_settings: flags.sync_settings,
         continues_bootstrap: requests.bootstrap,
-        omits_disarm: false,
+        ..ChangeRequest::default()
     };
     let task = if requests.destroy {
         Task::Destroy
     } else {
         requests.upkeep().map_or(Task::Change(change), Task::Upkeep)
     };
-    Request { allow_outage: requests.allow_outage, ..wanted.request(task) }
+    let refreshes = flags.refresh || (wanted.extra_policy.refreshes && !flags.no_refresh);
+    Request { allow_outage: requests.allow_outage, refreshes, ..wanted.request(task) }
 }
 
 /// Reports why there is no plan: on standard error, and in the output format if that can show errors.

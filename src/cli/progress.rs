@@ -29,7 +29,7 @@ use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::document::Document;
-use crate::report::{bare, counted, checked_title};
+use crate::report::{bare, checked_title, counted};
 
 /// How often the log repeats what a step is waiting for.
 const LOG_INTERVAL: Duration = Duration::from_secs(30);

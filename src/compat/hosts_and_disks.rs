@@ -17,7 +17,8 @@ impl Machines {
     /// Returns warnings for the operator to read before confirming, above all the etcd settings that will
     /// change. [`perform`](Self::perform) writes exactly those settings.
     pub async fn check(&mut self, plan: &Plan) -> Result<Vec<Finding>, Vec<Finding>> {
-        self.check_hosts(&plan.clone().into(), None).await
+        let warnings = self.check_hosts(&plan.clone().into(), None).await?;
+        Ok([warnings, self.checked_hosts().unwrap_or_default().diffs()].concat())
     }
 
     /// Inspects the data directory of each member in the file, and returns a finding for each failure.

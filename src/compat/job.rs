@@ -75,7 +75,18 @@ impl Job {
             None => JobKind::Change,
         };
         let (plan, step) = (Some(plan), Some(step));
-        job::Job { plan, step, member, task, kind, live, entry, closes: Urls::default(), members, cluster }
+        job::Job {
+            plan,
+            step,
+            member,
+            task,
+            kind,
+            live,
+            entry,
+            closes: Urls::default(),
+            members,
+            cluster,
+        }
     }
 
     fn released(job: job::Job) -> Self {

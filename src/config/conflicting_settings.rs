@@ -135,7 +135,8 @@ impl Settings<'_> {
     /// etcd exits on this and the following mistakes only during its start, so asking it does not find them.
     fn cipher_suites(&self) -> Option<Conflict> {
         let known = CIPHER_SUITES.split_whitespace();
-        let unknown = self.get(CIPHERS)?.split(',').find(|name| known.clone().all(|it| it != *name))?;
+        let unknown =
+            self.get(CIPHERS)?.split(',').find(|name| known.clone().all(|it| it != *name))?;
         let remedy = match nearest(unknown, known) {
             Some(meant) => format!("did you mean `{meant}`?"),
             None => "use the names that begin with `TLS_`".to_owned(),

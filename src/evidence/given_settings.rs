@@ -9,7 +9,7 @@ use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::config::{Key, Values};
-use crate::evidence::hosts::variables;
+use crate::evidence::hosts::{listeners_of, variables};
 use crate::evidence::secret_values;
 use crate::topology::{MemberSpec, identity};
 
@@ -23,7 +23,7 @@ pub struct GivenSettings(pub(crate) BTreeMap<MemberId, BTreeMap<Key, Option<Stri
 pub(crate) struct SettingsBase {
     /// What each member was last given. A start removes each of these settings that the file lacks.
     pub(crate) given: GivenSettings,
-    /// The members on whose hosts `--sync-settings` has found settings that the cluster has yet to record.
+    /// The members whose hosts were found to have the file's settings, which the cluster has yet to record.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) found: BTreeSet<MemberId>,
 }
@@ -86,7 +86,8 @@ impl GivenSettings {
 
     fn dropped(&self, id: Option<MemberId>, key: &Key, entry: &MemberSpec) -> Urls {
         let recorded = id.and_then(|id| self.0.get(&id)?.get(key)?.as_deref());
-        let recorded = Urls::observed(&Vec::from_iter(recorded.iter().flat_map(|it| it.split(','))));
+        let recorded =
+            Urls::observed(&Vec::from_iter(recorded.iter().flat_map(|it| it.split(','))));
         let is_listed = |url| listeners_of(entry).iter().any(|(_, listed)| listed.contains(url));
         recorded.iter().filter(|url| !is_listed(url)).cloned().collect()
     }
@@ -118,6 +119,14 @@ impl GivenSettings {
         given.extend(values);
     }
 
+    /// Marks the settings as unknown that match the entry by the record, but have `drifted` on the host.
+    pub(crate) fn disprove(&mut self, id: MemberId, entry: &MemberSpec, drifted: &BTreeSet<Key>) {
+        let changes = self.changes(Some(id), entry);
+        for (key, value) in self.0.get_mut(&id).into_iter().flatten() {
+            value.take_if(|_| drifted.contains(key) && changes.iter().all(|it| it.key != *key));
+        }
+    }
+
     /// Keeps only the names, so that a setting which the file has dropped is still removed.
     pub(crate) fn forget_values(&mut self) {
         self.0.values_mut().flat_map(BTreeMap::values_mut).for_each(|value| *value = None);
@@ -144,14 +153,6 @@ impl GivenSettings {
     pub(crate) fn has_unfinished_start(&self, id: MemberId) -> bool {
         self.0.get(&id).is_some_and(|given| given.values().any(Option::is_none))
     }
-}
-
-/// The listen URLs of an entry, whether they are its own or the defaults.
-pub(crate) fn listeners_of(entry: &MemberSpec) -> [(Key, &Urls); 2] {
-    [
-        (Key::named("ETCD_LISTEN_PEER_URLS"), &entry.host.listen_peer_urls),
-        (Key::named("ETCD_LISTEN_CLIENT_URLS"), &entry.host.listen_client_urls),
-    ]
 }
 
 /// Others can write the record, so only a name that `host.env` could have is taken from it.

@@ -1,4 +1,4 @@
-//! What was found on the hosts. `--check-hosts` adds this evidence to plans and recordings. It contains no
+//! What was found on the hosts. Plans and recordings may have this evidence. It contains no
 //! secret, no file content and no digest of a file.
 
 mod api_certificate;
@@ -33,16 +33,16 @@ pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
 pub(crate) use container::{Compose, Container, Recreation, Standalone, Unsupported};
 pub(crate) use disks::{AtBoot, FileSystem, ListedMount};
-pub(crate) use drift::{Drift, covers, has_other_scheme, variables};
+pub(crate) use drift::{Drift, covers, has_other_scheme, listeners_of, variables};
 pub(crate) use facts::{
-    DataDirectory, DataState, History, HostFacts, HostIdentity, LackingTools, Owner, RunningEtcd,
+    DataDirectory, DataState, Difference, History, HostFacts, HostIdentity, LackingTools,
+    LocationField, Owner, Relocation, RunningEtcd,
 };
 pub use last_start::HostReport;
 pub(crate) use last_start::{LastStart, OpenFiles, RunState};
 pub(crate) use readiness::{
     FileState, KeyPair, Listener, Reach, Readiness, RejectedSettings, image_version,
 };
-pub(crate) use relocation::{Difference, LocationField, Relocation};
 pub(crate) use selinux::{Denial, FileAccess, Selinux};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{Kubelet, ManifestState, Starter, Supervisor, Unit};
@@ -88,7 +88,7 @@ pub(crate) enum Seen {
 
 /// The section `hosts` of a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct HostSection {
+pub struct HostSection {
     /// What was seen when the plan was made.
     pub(crate) sites: Sites,
     /// The settings that `apply` writes, before it starts or restarts each of these members.

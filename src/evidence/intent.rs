@@ -83,6 +83,12 @@ impl Intent {
         is_upkeep(&self.steps)
     }
 
+    /// The members that its steps restart.
+    pub(crate) fn restarts(&self) -> BTreeSet<Name> {
+        let restarts = self.steps.iter().filter(|step| step.op().restarts());
+        restarts.map(|step| step.member.clone()).collect()
+    }
+
     /// The begun changes of which `rest` is only the remainder.
     pub(crate) fn continued_by(&self, rest: &Scope) -> impl Iterator<Item = &Scope> {
         self.scopes.iter().filter(move |begun| {

@@ -36,6 +36,6 @@ impl UnreadKeys {
             Self::Denied(why) => refusal.detail(why.as_str()).help(GRANT).help(ADD_ROLE),
             Self::Failed(why) => refusal.detail(why.as_str()),
         };
-        refusal.help("to plan without comparing the settings: set `policy.syncSettings` to `false`")
+        refusal.help("to plan without comparing the settings: set `policy.syncSettings` to `false`, and delete any `policy.refresh`")
     }
 }

@@ -25,6 +25,8 @@ use crate::topology::Topology;
 pub struct EvidenceFlags {
     /// `--check-hosts`.
     pub checks_hosts: bool,
+    /// The plan is about to be applied, so the hosts of its steps are checked.
+    pub is_for_apply: bool,
     /// `--no-verify`.
     pub skips_hashes: bool,
 }
@@ -43,13 +45,16 @@ pub async fn plan_live(
     if syncs_settings && !probes_hosts {
         return Err(needs_ssh("--sync-settings").into());
     }
+    if request.refreshes && !probes_hosts {
+        return Err(needs_ssh("--refresh").into());
+    }
     let file = TopologyFile { topology, hooks: &request.hooks, hosts: &*hosts };
     let mut seen = match gather::recording(Some(file), cluster).await {
         Err(why)
             if change.is_some_and(|change| change.continues_bootstrap) && is_no_answer(&why) =>
         {
             let request = Request { task: Task::Bootstrap, allow_outage: false, ..request.clone() };
-            return Ok(plan_bootstrap(topology, &request, cluster, hosts).await);
+            return Ok(plan_bootstrap(topology, &request, flags, cluster, hosts).await);
         }
         Err(why) if matches!(request.task, Task::Destroy) && is_no_answer(&why) => {
             let disks = hosts.inspect_disks(topology).await;
@@ -84,18 +89,31 @@ pub async fn plan_live(
     if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &seen.live)) {
         seen.evidence.data = cluster.verify(&seen.live).await.comparison;
     }
-    if flags.checks_hosts || syncs_settings {
+    let reads_hosts = flags.checks_hosts || syncs_settings || request.refreshes;
+    // In an outage, only a plan knows the members.
+    if reads_hosts && seen.evidence.remains.survey.disks.is_empty() && !seen.live.members.is_empty()
+    {
         seen.evidence.hosts = gather::host_facts(hosts, &seen).await;
     }
     let plan = make_with_advice(topology, &seen, request);
-    if probes_hosts || !flags.checks_hosts || !plan.applyable {
+    let has_checks = plan.needs_run() || (flags.checks_hosts && !probes_hosts);
+    if !plan.applyable || !has_checks || !(reads_hosts || flags.is_for_apply) {
         return Ok(plan);
     }
-    // The other drivers check step by step, so their evidence needs a first plan.
-    let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(&seen)).await;
-    let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
-    seen.evidence.checks.extend(findings.into_iter().chain([Finding::warning("W0510", message)]));
+    add_checks(&mut seen, &plan, hosts).await;
+    if flags.checks_hosts && !probes_hosts {
+        let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
+        seen.evidence.checks.push(Finding::warning("W0510", message));
+    }
     Ok(make_with_advice(topology, &seen, request))
+}
+
+/// The checks of the steps need a first plan. Their result is evidence for the final one.
+async fn add_checks(seen: &mut Recording, plan: &Document, hosts: &mut impl HostOperations) {
+    let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(seen)).await;
+    seen.evidence.checks.extend(findings);
+    seen.evidence.hosts =
+        hosts.checked().map(|checked| checked.sites).or(seen.evidence.hosts.take());
 }
 
 /// Adds a help to the findings that no member answers. The least destructive way comes first.
@@ -151,6 +169,7 @@ pub async fn wait_for_defragmentation(
 async fn plan_bootstrap(
     topology: &Topology,
     request: &Request,
+    flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Document {
@@ -163,9 +182,10 @@ async fn plan_bootstrap(
         hosts.facts(&plan.base, &seen.evidence.settings),
         gather::listening(topology, &seen.live, cluster)
     );
-    if seen.evidence.hosts.is_none() {
-        let (Ok(findings) | Err(findings)) = hosts.check(&plan).await;
-        seen.evidence.checks = findings;
+    if seen.evidence.hosts.is_none() || flags.is_for_apply {
+        let plan =
+            if seen.evidence.hosts.is_none() { plan } else { make(topology, &seen, request) };
+        add_checks(&mut seen, &plan, hosts).await;
     }
     make(topology, &seen, request)
 }

@@ -14,7 +14,7 @@ use crate::cluster::survey::second_cluster;
 use crate::etcd::fault_of_key_pair;
 use crate::evidence::disks::HostStates;
 use crate::evidence::features::crosses;
-use crate::evidence::hosts::{MemberChanges, Sites, Supervisor, variables};
+use crate::evidence::hosts::{HostSection, MemberChanges, Sites, Supervisor, variables};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::secret_values::Secrets;
 use crate::evidence::v2::WITHOUT_V2;
@@ -43,7 +43,7 @@ impl Machines {
                 self.next_quotas.clone_from(&review.quotas);
                 self.control_plane.clone_from(&review.control_plane);
                 // Refuse now: the check for v2 keys uploads etcdplan to the hosts, which a refused plan does not need.
-                permit(if approved.is_some() { review.findings } else { review.with_diffs() })?
+                permit(review.findings)?
             }
             HostDriver::Manual(_) | HostDriver::Process(_) | HostDriver::Exec(_) => {
                 self.check_without_probes(plan).await?
@@ -53,6 +53,12 @@ impl Machines {
         findings.extend(self.check_room_to_keep_data(plan));
         findings.extend(self.check_data_for_upgrade(plan).await);
         permit(findings)
+    }
+
+    /// What the last check has seen, and the settings that it has approved.
+    pub(crate) fn checked_hosts(&self) -> Option<HostSection> {
+        let HostDriver::Ssh(ssh) = &self.driver else { return None };
+        Some(HostSection { sites: ssh.last_facts().clone(), settings: ssh.approved()?.to_vec() })
     }
 
     /// Notes the data that would be renamed instead of wiped, but must make room.
@@ -207,7 +213,7 @@ async fn review_probed_hosts(
     approved: Option<&[MemberChanges]>,
 ) -> Review {
     let (topology, live) = within_reach(plan);
-    let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live).await;
+    let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live, plan.sites()).await;
     let review = review(plan, hosts, approved);
     ssh.approve(approved.unwrap_or(&review.settings).to_vec());
     review

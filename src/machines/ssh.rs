@@ -19,7 +19,7 @@ mod upload;
 
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
@@ -51,6 +51,8 @@ pub(super) struct SshDriver {
     client: AssertUnwindSafe<SshClient>,
     /// What the probe before the first step has found.
     gathered: Gathered,
+    /// What the last probe for a plan has found.
+    planned: Mutex<Option<Gathered>>,
     /// The changes of settings that the operator has seen. `None`: the hosts were not checked before this run.
     approved: Option<Vec<MemberChanges>>,
     uploads: AssertUnwindSafe<Uploads>,
@@ -96,6 +98,7 @@ impl SshDriver {
             topology: topology.clone(),
             client: AssertUnwindSafe(SshClient::new(Login::new(settings, folder))),
             gathered: Gathered::default(),
+            planned: Mutex::default(),
             approved: None,
             uploads: AssertUnwindSafe::default(),
             digests: DigestCache::default(),
@@ -105,16 +108,23 @@ impl SshDriver {
     /// Probes the hosts of all live members and all entries.
     pub(super) async fn host_facts(&self, live: &Observation, given: &GivenSettings) -> Sites {
         let topology = with_removals(self.topology.clone(), live, given);
-        probe::gather(&self.client, &topology, live).await.hosts
+        let gathered = probe::gather(&self.client, &topology, live).await;
+        self.planned.lock().unwrap_or_else(PoisonError::into_inner).insert(gathered).hosts.clone()
     }
 
-    /// Probes the hosts of a plan, and keeps the facts: later probes of this run start from them.
+    /// Probes the hosts of a plan, and keeps the facts: later probes of this run start from them. A plan that was
+    /// just made from these `sites` needs no second probe, which would wait for a dead host again.
     pub(super) async fn probe_before_run(
         &mut self,
         topology: &Topology,
         live: &Observation,
+        sites: Option<&Sites>,
     ) -> &Sites {
-        self.gathered = probe::gather(&self.client, topology, live).await;
+        let planned = self.planned.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        self.gathered = match planned.filter(|planned| Some(&planned.hosts) == sites) {
+            Some(planned) => planned,
+            None => probe::gather(&self.client, topology, live).await,
+        };
         &self.gathered.hosts
     }
 
@@ -126,6 +136,10 @@ impl SshDriver {
     /// Sets the only changes of settings that a start may write.
     pub(super) fn approve(&mut self, settings: Vec<MemberChanges>) {
         self.approved = Some(settings);
+    }
+
+    pub(super) fn approved(&self) -> Option<&[MemberChanges]> {
+        self.approved.as_deref()
     }
 
     /// The hosts of all live members and all entries, with the last start of each member.

@@ -7,7 +7,9 @@ use crate::plan::job::Job;
 /// Whether a start has settings that only the host can show.
 pub(super) fn is_needed(start: &Job) -> bool {
     start.entry.as_ref().is_some_and(|entry| {
-        !entry.host.env.is_empty() || entry.own_listeners().next().is_some() || !start.closes.is_empty()
+        !entry.host.env.is_empty()
+            || entry.own_listeners().next().is_some()
+            || !start.closes.is_empty()
     })
 }
 
@@ -19,7 +21,8 @@ pub(super) fn compare(start: &Job, mut facts: HostFacts) -> Result<(), Finding> 
     if drift.from_file.is_empty() {
         return unread.map_or(Ok(()), |_| Err(not_verified(start)));
     }
-    let message = format!("{} was started, but its settings differ from the topology file", entry.name);
+    let message =
+        format!("{} was started, but its settings differ from the topology file", entry.name);
     Err(Finding::error("E0518", message)
         .details(drift.lines())
         .help("correct the unit, manifest or wrapper that starts etcd on that host, and run the same command again"))

@@ -11,7 +11,7 @@ use crate::base::json;
 use crate::cluster::member::Name;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::SettingsBase;
-use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges};
+use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, Sites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
 use crate::evidence::silence::Silence;
 use crate::plan::Plan;
@@ -36,7 +36,7 @@ pub struct Document {
     /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) requires: Requirements,
-    /// What `--check-hosts` has seen, and the settings that `apply` writes.
+    /// What was seen on the hosts, and the settings that `apply` writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) hosts: Option<HostSection>,
     /// For a recovery after a power cut: what the survivors had received. If that is unchanged, `apply` need not wait.
@@ -172,6 +172,11 @@ impl Document {
     /// The settings that `apply` writes. `None`: the plan was made without inspecting the hosts.
     pub(crate) fn settings(&self) -> Option<&[MemberChanges]> {
         Some(&self.hosts.as_ref()?.settings)
+    }
+
+    /// What was seen on the hosts. `None`: they were not read.
+    pub(crate) fn sites(&self) -> Option<&Sites> {
+        Some(&self.hosts.as_ref()?.sites)
     }
 
     /// What `apply` must do besides the steps.

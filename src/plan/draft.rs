@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 use crate::base::finding::{Finding, permit};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::{Channel, Op};
+use crate::evidence::hosts::HostSection;
 use crate::evidence::secret_values;
 use crate::plan::document::{Document, RebootMethod, Requirements};
 use crate::plan::invalid_settings;
@@ -135,6 +136,13 @@ impl Document {
         let mut draft = Draft(self);
         draft.add([finding]);
         draft.seal()
+    }
+
+    /// The plan as `apply` shows it, with what it has found since the plan was made. It keeps its id.
+    pub(crate) fn as_checked(&self, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Self {
+        let mut shown = Self { hosts: self.hosts.clone().or(hosts), ..self.clone() };
+        shown.plan.findings.extend(warnings);
+        shown
     }
 }
 

@@ -54,7 +54,11 @@ pub(super) fn on_hosts(
 }
 
 /// For the starts on hosts that were not read: by the file, the member list and the record of settings.
-pub(super) fn in_file(plan: &Document, record: &GivenSettings, hosts: Option<&Sites>) -> Vec<Finding> {
+pub(super) fn in_file(
+    plan: &Document,
+    record: &GivenSettings,
+    hosts: Option<&Sites>,
+) -> Vec<Finding> {
     let mut all =
         plan.base.members.iter().flat_map(|it| it.client_urls.iter().chain(&it.peer_urls));
     if all.all(|url| url.scheme() != Some(Scheme::Https)) {
@@ -93,7 +97,11 @@ pub(super) fn in_file(plan: &Document, record: &GivenSettings, hosts: Option<&Si
         warning(job, of_peers, &before, &after)
     };
     let is_unread = |job: &Job| hosts.is_none_or(|hosts| hosts.facts_of(job).is_none());
-    Job::all(plan).iter().filter(|job| job.starts() && is_unread(job)).filter_map(of_start).collect()
+    Job::all(plan)
+        .iter()
+        .filter(|job| job.starts() && is_unread(job))
+        .filter_map(of_start)
+        .collect()
 }
 
 /// Whom a start is compared with: the member itself, or the others that have run. One that it replaces is the last resort.

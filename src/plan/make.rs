@@ -26,12 +26,26 @@ use crate::topology::{Hook, Topology};
 
 /// Makes a plan. If no safe plan exists, its findings say why.
 pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
-    let sync = SettingsSync::new(topology, seen, request);
+    let record = recorded::record(topology, seen, request).unwrap_or_default();
+    let sync = SettingsSync::new(topology, seen, &record, request);
+    let plan = make_with(topology, seen, request, &sync);
+    // A restart for drift must not have another change refused.
+    let rest = sync.without_restarts().filter(|_| !plan.applyable);
+    let rest = rest.map(|sync| make_with(topology, seen, request, &sync));
+    rest.filter(|rest| rest.applyable && rest.needs_run()).unwrap_or(plan)
+}
+
+fn make_with(
+    topology: &Topology,
+    seen: &Recording,
+    request: &Request,
+    sync: &SettingsSync,
+) -> Document {
     let Resumption { mut draft, notice } =
         interrupted_or_new_plan::interrupted_or_new(seen, request, |seen, adapted| {
             let mut draft = Draft::new(topology, &seen.live, adapted);
             let stopped = stopped_members::asked_for(request, &seen.live);
-            if let Err(refusals) = find_steps(&mut draft, seen, adapted, stopped, &sync) {
+            if let Err(refusals) = find_steps(&mut draft, seen, adapted, stopped, sync) {
                 draft.refuse(refusals);
             }
             draft
@@ -63,9 +77,13 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
     draft.add(upgrade::findings(&draft, &seen.evidence));
     draft.add(cluster_identity::ports_in_use(&draft, &request.task, &seen.evidence.listening));
     if let Some((hosts, review)) = hosts.zip(review) {
-        preflight::add_to(&mut draft, hosts, review, &sync);
+        preflight::add_to(&mut draft, hosts, review, sync);
     }
-    draft.add(seen.evidence.checks.clone());
+    // The driver has reviewed the same facts.
+    let is_new =
+        |check: &&Finding| draft.findings.iter().all(|known| known.message != check.message);
+    let checks: Vec<_> = seen.evidence.checks.iter().filter(is_new).cloned().collect();
+    draft.add(checks);
     draft.seal()
 }
 
@@ -87,7 +105,7 @@ fn find_steps(
         divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
     }
     cluster_identity::check(draft, &request.task)?;
-    let drifted = &(&sync.restarts | &recorded::compare(draft, seen, request, sync)?);
+    let drifted = &recorded::drifted(draft, seen, request, sync)?;
     let Proposal { purpose, steps, warnings } = match &request.task {
         Task::Change(asked) => {
             let has_hook = request.hooks.program(Hook::Install).is_some();

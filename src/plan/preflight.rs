@@ -4,6 +4,7 @@
 //! A learner that is added but cannot start blocks the next change. So all problems are found before the first
 //! step, and reported together.
 
+mod bystanders;
 mod control_plane;
 pub(crate) mod emptiness;
 mod installers;
@@ -17,27 +18,25 @@ mod side_effects;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, code};
-use crate::cluster::action::DataLocation;
+use crate::base::finding::{Finding, Severity};
 use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
-    ControlPlane, DataState, Drift, HostFacts, HostSection, MemberChanges, SettingChange, Site,
-    Sites, unchecked,
+    ControlPlane, DataState, HostFacts, HostSection, MemberChanges, SettingChange, Site, Sites,
+    unchecked,
 };
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
-use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::host_settings::sync::{Mode, SettingsSync};
 use crate::plan::host_settings::{SettingsSource, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::less_tls;
 use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::Purpose;
-use crate::plan::start_obstacles::{self, Cause, Occasion, Start, as_warning, obstacles};
+use crate::plan::start_obstacles::{self, Occasion, Start, as_warning, obstacles};
 use crate::topology::SettingsPolicy;
 
 /// The result of checking a plan against the facts of its hosts.
@@ -54,11 +53,24 @@ pub(crate) struct Review {
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
 pub(super) fn add_to(draft: &mut Draft, sites: Sites, review: Review, sync: &SettingsSync) {
     let Review { mut findings, settings, .. } = review;
-    // `--sync-settings` refuses a host that was not seen, so the warning about that host would repeat it.
-    findings.retain(|found| sync.refusals.iter().all(|refusal| refusal.message != found.message));
-    draft.add(findings.into_iter().chain(sync.refusals.iter().cloned()));
+    let is_handled = |id| {
+        draft.steps.iter().any(|step| {
+            step.member_id == Some(id) && (step.op().applies_settings() || step.op() == Op::Remove)
+        })
+    };
+    let unresolved = sync.findings(!draft.needs_run() && !draft.is_refused(), is_handled);
+    // The comparison says more about these, unless they already refuse a step.
+    let is_same = |one: &Finding, other: &Finding| one.message == other.message;
+    findings.retain(|it| {
+        it.severity > Severity::Warning || !unresolved.iter().any(|other| is_same(it, other))
+    });
+    let new: Vec<_> = unresolved
+        .into_iter()
+        .filter(|it| !findings.iter().any(|other| is_same(it, other)))
+        .collect();
+    draft.add(findings.into_iter().chain(new));
     sites.adapt_help(&mut draft.plan.findings);
-    draft.requires.exact_settings = sync.is_asked && !settings.is_empty();
+    draft.requires.exact_settings = sync.mode != Mode::Report && !settings.is_empty();
     draft.hosts = Some(HostSection { sites, settings });
 }
 
@@ -128,14 +140,14 @@ pub fn review_findings(plan: &Document, hosts: &Sites) -> Vec<Finding> {
     review(plan, hosts, None).findings
 }
 
-impl Review {
-    /// The findings, and the diff of each file as a warning.
-    pub(crate) fn with_diffs(&self) -> Vec<Finding> {
+impl HostSection {
+    /// The diff of each file as a warning, for programs that read only findings.
+    pub(crate) fn diffs(&self) -> Vec<Finding> {
         let diffs = self.settings.iter().flat_map(|MemberChanges { host, changes, .. }| {
             let files = SettingChange::by_file(changes).into_iter();
             files.map(|(file, changes)| start_obstacles::changes_warning(host, file, &changes))
         });
-        self.findings.iter().cloned().chain(diffs).collect()
+        diffs.collect()
     }
 }
 
@@ -191,99 +203,6 @@ impl Reviewer<'_> {
             (![plan.base.cluster_id, new].contains(&cluster)).then_some(evidence)
         });
         third.map(another_recovery).into_iter().collect()
-    }
-
-    /// Findings about the hosts of the live members that do not depend on the steps. A host that is off and only has a
-    /// dead member to clean up never blocks the repair of the cluster.
-    fn of_members(&self) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for live in &self.plan.base.members {
-            let Some(site) = self.hosts.of_member(live.id) else { continue };
-            let jobs = || self.jobs.iter().filter(|job| self.hosts.of_job(job) == Some(site));
-            match site.facts() {
-                Err(why) if live.health.may_run() && jobs().next().is_some() => {
-                    findings.push(why.clone());
-                }
-                Err(why) => findings.push(unchecked(why)),
-                Ok(facts) => {
-                    let is_started = jobs().any(Job::starts);
-                    let forced = start_obstacles::forced(&site.host, &live.to_string(), facts)
-                        .filter(|_| !is_started);
-                    findings.extend(forced.map(|finding| as_warning("W0513", finding)));
-                    if jobs().next().is_none() && site.entry.is_some() && live.health.may_run() {
-                        findings.extend(self.of_bystander(live, site, facts));
-                    }
-                    findings
-                        .extend(facts.lacks_etcdutl(&site.host).filter(|_| site.entry.is_some()));
-                    let gets_settings = is_started && !self.plan.reboots_hosts();
-                    findings.extend(self.of_drift(site, facts, gets_settings));
-                }
-            }
-        }
-        findings
-    }
-
-    /// Checks a member that the plan does not change. etcd reads its certificate at each handshake, so this check may
-    /// also show why a member is unreachable.
-    fn of_bystander(&self, live: &LiveMember, site: &Site, facts: &HostFacts) -> Vec<Finding> {
-        let at = DataLocation { host: site.host.clone(), ..DataLocation::default() };
-        let cluster = Some(self.plan.base.cluster_id);
-        let job =
-            &Job { live: Some(live.clone()), cluster, ..Job::start(live.to_string().into(), at) };
-        let values = &facts.settings().unwrap_or_default();
-        let start = Start {
-            occasion: Occasion::AsItIs,
-            topology: &self.plan.topology,
-            members: &[],
-            job,
-            facts,
-            values,
-            changes: &[],
-            peers: &[],
-            awaits_install: false,
-        };
-        let found = obstacles(&start).into_iter().filter(|obstacle| {
-            obstacle.is_certain()
-                && !matches!(
-                    obstacle.cause,
-                    Cause::Settings | Cause::Address | Cause::Network | Cause::Names
-                )
-        });
-        found.map(|obstacle| as_warning("W0520", obstacle.finding)).collect()
-    }
-
-    fn of_drift(&self, site: &Site, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
-        let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
-        let Some(entry) = entry.filter(|_| !facts.awaits_kubeadm) else { return Vec::new() };
-        if let Some(relocation) = facts.relocation.as_ref().filter(|_| !is_started) {
-            let refusal = relocation.refusal(&entry.name, &self.plan.base);
-            return as_warning(code::OTHER_SETTINGS, refusal).into();
-        }
-        let (Drift { from_file, pending }, name) = (Drift::between(entry, facts), &entry.name);
-        let help =
-            "write the file's settings, and restart the members one at a time: `--sync-settings`";
-        let help = if facts.process.is_some() {
-            help.to_owned()
-        } else {
-            format!("start the member with the file's settings: `--restart {name}`")
-        };
-        let mut findings = Vec::new();
-        if !from_file.is_empty() && !is_started && !self.plan.is_refused() {
-            let message = format!("the settings of {name} differ from the file");
-            let differs = Finding::warning(code::OTHER_SETTINGS, message);
-            findings.push(differs.details(from_file).help(help));
-        }
-        if !pending.is_empty() {
-            let message = format!("the settings of {name} were changed after it started");
-            findings.push(Finding::warning("W0516", message).details(pending));
-        }
-        if facts.settings().is_none() && !entry.host.env.is_empty() && !is_started {
-            let message = format!("the settings of {name} were not compared");
-            findings.push(Finding::warning("W0514", message).detail(
-                "etcdplan found neither stored settings nor a running process for this member",
-            ));
-        }
-        findings
     }
 
     /// A dead member's disk may be the last copy of the original cluster, if a second one has replaced it.
@@ -459,6 +378,10 @@ mod listener_tests;
 mod move_tests;
 #[cfg(test)]
 mod reboot_tests;
+#[cfg(test)]
+mod refresh_tests;
+#[cfg(test)]
+mod relocation_tests;
 #[cfg(test)]
 mod removed_data_tests;
 #[cfg(test)]

@@ -53,7 +53,9 @@ impl Document {
             let quota = match (quotas_on_hosts.get(name), self.given_quota(start)) {
                 (Some(on_host), _) => *on_host,
                 (None, Some(given)) => quota_setting(Some(&given))?,
-                (None, None) if size >= Some(DEFAULT_QUOTA) && self.may_drop_quota(start) => DEFAULT_QUOTA,
+                (None, None) if size >= Some(DEFAULT_QUOTA) && self.may_drop_quota(start) => {
+                    DEFAULT_QUOTA
+                }
                 // The host keeps its setting. A backup may well be restored on a host that has none.
                 (None, None) if remains.backup.is_some() => present.or(quota_setting(None))?,
                 (None, None) => present.into_iter().chain(self.offered_quota(start)).min()?,
@@ -100,7 +102,8 @@ impl Document {
     /// With `policy.syncSettings`, the operator's programs may give etcd only the file's settings. In an outage, no record
     /// shows whether the file once had a quota.
     fn may_drop_quota(&self, start: &Step) -> bool {
-        let is_recorded = |base: &SettingsBase| start.member_id.is_some_and(|id| base.given.0.contains_key(&id));
+        let is_recorded =
+            |base: &SettingsBase| start.member_id.is_some_and(|id| base.given.0.contains_key(&id));
         self.is_recovery()
             && self.topology.driver.kind == DriverKind::Exec
             && self.settings_base().is_some_and(|base| !is_recorded(base))
@@ -183,7 +186,7 @@ pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
     });
     let lines: Vec<_> = lines.collect();
     let flag = if plan.topology.driver.capabilities().probes_hosts {
-        "--sync-settings"
+        "--refresh"
     } else {
         "--restart all"
     };

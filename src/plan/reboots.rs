@@ -17,6 +17,7 @@ use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::order::what_comes_first::Graph;
+use crate::plan::purpose::Purpose;
 use crate::topology::DriverKind;
 
 /// Turns the requested restarts into reboots, except those that an unfinished apply has done.
@@ -194,6 +195,9 @@ impl Document {
 
     /// The steps whose hosts are checked while planning.
     pub(crate) fn left_to_check(&self, seen: &Recording) -> Self {
+        if self.is_recovery() || self.purpose() == Purpose::Destroy {
+            return self.clone();
+        }
         self.rest(&seen.live).without_begun_reboots(&seen.evidence.reboots())
     }
 

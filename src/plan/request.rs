@@ -1,5 +1,7 @@
 //! What the operator asks of the planner, besides the topology file.
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::text::sha256;
@@ -24,7 +26,9 @@ pub struct Request {
     pub removes_failed_joins: bool,
     /// `policy.syncSettings`, likewise.
     pub syncs_settings: bool,
-    /// `hooks`, likewise.
+    /// `policy.refresh`, unless `--refresh` or `--no-refresh` says otherwise.
+    pub refreshes: bool,
+    /// `hooks`, for which a topology has no field.
     pub hooks: Hooks,
     /// `driver.exec.reboot`, likewise.
     pub reboot_program: Option<Vec<String>>,
@@ -68,6 +72,9 @@ pub struct ChangeRequest {
     /// The plan must not have a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms
     /// its alarm.
     pub omits_disarm: bool,
+    /// While the plan of an interrupted apply is made again: the members that it restarts. The hosts have changed since,
+    /// and cannot show which those were.
+    pub begun_restarts: Option<BTreeSet<Name>>,
 }
 
 /// `--defragment` or `--free-space`.

@@ -39,21 +39,32 @@ pub(super) fn findings(plan: &Document, evidence: &Evidence) -> Vec<Finding> {
 /// A new member starts with the etcd that its host has. The `install` hook does not run for it, because a package may
 /// start etcd on the empty data directory, as a new cluster.
 fn joins_without_upgrade(plan: &Document, hosts: Option<&Sites>, to: Version) -> Vec<Finding> {
-    let is_upgrade = plan.base.members.iter().any(|member| member.version.is_some_and(|runs| runs < to));
+    let is_upgrade =
+        plan.base.members.iter().any(|member| member.version.is_some_and(|runs| runs < to));
     // All local processes have one program, and the restarts check its version.
-    let is_checked = plan.topology.driver.capabilities().runs_locally && plan.hooks().program(Hook::Install).is_none();
+    let is_checked = plan.topology.driver.capabilities().runs_locally
+        && plan.hooks().program(Hook::Install).is_none();
     let joins = plan.steps.iter().filter(|step| {
-        is_upgrade && !is_checked && plan.is_first_start_of_learner(step) && plan.version_to_install(step).is_none()
+        is_upgrade
+            && !is_checked
+            && plan.is_first_start_of_learner(step)
+            && plan.version_to_install(step).is_none()
     });
     let warning = |name: &Name| {
-        let installed = hosts.and_then(|hosts| hosts.of_entry(name)?.facts().ok()?.readiness.version);
+        let installed =
+            hosts.and_then(|hosts| hosts.of_entry(name)?.facts().ok()?.readiness.version);
         let message = match installed {
             Some(installed) if installed == to => return None,
             Some(installed) => format!("{name} will join with etcd {installed}, and not {to}"),
-            None => format!("{name} will join with the etcd on its host, which may be older than {to}"),
+            None => {
+                format!("{name} will join with the etcd on its host, which may be older than {to}")
+            }
         };
-        let finding = Finding::warning("W0528", message).detail("etcdplan installs nothing for a new member");
-        Some(finding.help(format!("install etcd {to} there first, or apply the file again to upgrade that member")))
+        let finding =
+            Finding::warning("W0528", message).detail("etcdplan installs nothing for a new member");
+        Some(finding.help(format!(
+            "install etcd {to} there first, or apply the file again to upgrade that member"
+        )))
     };
     joins.filter_map(|step| warning(&step.action.member)).collect()
 }

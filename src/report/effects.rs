@@ -70,6 +70,7 @@ impl<'p> Effects<'p> {
         effects.extend(alternative.map(|it| Effect::new(it.short(), it.words())));
         effects.extend(self.argument(step));
         effects.extend(settings.map(|words| Effect::new("applies the same settings", words)));
+        effects.extend(self.enabled_unit(step));
         effects.extend(plan.version_to_put_back(step).map(|newer| {
             let words = format!("if this etcd fails, installs etcd {newer} again, and stops");
             Effect::new("has the same way back", words)
@@ -137,6 +138,25 @@ impl<'p> Effects<'p> {
             }
             _ => None,
         }
+    }
+
+    /// A start enables its unit, which is news only for a member that has run there.
+    fn enabled_unit(&self, step: &Step) -> Option<Effect> {
+        let live =
+            self.plan.base.member(step.member_id?).filter(|_| step.op().applies_settings())?;
+        let site = self
+            .plan
+            .sites()?
+            .of_entry(&step.action.member)
+            .filter(|site| site.member_id == Some(live.id))?;
+        let facts = site.facts().ok().filter(|_| live.name.is_some())?;
+        let unit = facts
+            .unit_to_stop()
+            .filter(|unit| facts.boot.disabled_units.iter().any(|it| it == unit))?;
+        Some(Effect::new(
+            "enables its unit",
+            format!("enables {}, which does not start at boot now", code(unit)),
+        ))
     }
 
     /// A host that comes back still has the data of its removed member, unless this plan has just cleared it.

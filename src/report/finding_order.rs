@@ -49,6 +49,10 @@ pub(super) fn rank(finding: &Finding) -> (Reverse<bool>, Reverse<Severity>, Opti
     )
 }
 
+pub(crate) fn concerns_data_or_tls(warning: &Finding) -> bool {
+    stake(&warning.code) <= Stake::Data
+}
+
 fn stake(code: &str) -> Stake {
     let listed = STAKES.iter().find(|(_, codes)| codes.split_whitespace().any(|it| it == code));
     match listed {

@@ -1,9 +1,8 @@
 //! What a plan says about itself as a whole. What concerns one step is in `effects.rs`.
 
 use crate::base::finding::Finding;
-use crate::base::finding::code::NO_SPARE_VOTER;
+use crate::base::finding::code::{HOST_DRIFT, NO_SPARE_VOTER};
 use crate::base::text::Text;
-use crate::evidence::given_settings::settings_of;
 use crate::plan::Summary;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
@@ -40,16 +39,19 @@ pub(super) fn before_steps(plan: &Document, reader: Reader, depth: Depth) -> Vec
         );
     }
     if depth == Depth::Verbose && reader == Reader::Operator && settings::could_show_diff(plan) {
-        lines.push("`--check-hosts` shows the lines that change on each host.".into());
+        lines.push("`--refresh` shows the lines that change on each host.".into());
     }
     lines
 }
 
-/// If the file has settings, other notes and warnings say how far those were compared.
+/// Only the hosts can show that everything matches. Other notes and warnings say what was left out.
 fn what_matches(plan: &Document, worst_problem: Option<&Finding>) -> String {
-    let has_settings = plan.topology.members.iter().any(|entry| !settings_of(entry).is_empty());
+    let is_compared =
+        plan.sites().is_some_and(|sites| {
+            sites.0.iter().all(|site| site.facts().is_ok_and(|facts| facts.running().is_some()))
+        }) && plan.findings.iter().all(|finding| !HOST_DRIFT.contains(&&*finding.code));
     let (file, spare) = (code(&plan.source.file), counted(plan.summary.min_can_lose, "voter"));
-    let matches = if has_settings { "has the members of" } else { "matches" };
+    let matches = if is_compared { "matches" } else { "has the members of" };
     match worst_problem.map(|problem| problem.message.as_str()) {
         None => format!("The cluster {matches} {file}, and can lose {spare}."),
         Some(why) => format!("The cluster {matches} {file}, but it is not healthy: {why}."),

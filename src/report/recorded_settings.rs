@@ -60,7 +60,9 @@ pub(super) fn notes(plan: &Document) -> Vec<Text> {
     {
         notes.push(format!("The hosts of {members} have the file's settings, and `apply` records that in the cluster."));
     }
-    let settings = plan.topology.members.iter().flat_map(settings_of);
+    // A host shows whether it has a secret.
+    let settings =
+        plan.topology.members.iter().filter(|_| plan.sites().is_none()).flat_map(settings_of);
     if let Some(secrets) =
         list(settings.filter(|(_, value)| value == WITHHELD).map(|(key, _)| code(key)))
     {

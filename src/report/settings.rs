@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::code::OTHER_QUOTA;
 use crate::base::text::Text;
+use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::plan::Step;
 use crate::plan::document::Document;
@@ -36,7 +37,7 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
     Section::diff(TITLE, rows)
 }
 
-/// Whether `--check-hosts` would show a diff in place of the names of settings.
+/// Whether reading the hosts would show a diff in place of the names of settings.
 pub(super) fn could_show_diff(plan: &Document) -> bool {
     plan.topology.driver.capabilities().probes_hosts
         && !plan.is_recovery()
@@ -112,18 +113,22 @@ pub(super) fn not_compared(plan: &Document, reader: Reader) -> Option<Text> {
         return None;
     }
     let topology = &plan.topology;
-    let has_settings = topology.members.iter().any(|entry| !entry.host.env.is_empty());
-    if plan.settings_base().is_some() {
-        let words = "The settings are those that were last applied. The hosts were not checked.";
-        return has_settings.then(|| words.into());
-    }
-    let has_quota = plan.findings.iter().any(|finding| finding.code == OTHER_QUOTA);
-    let settings = if has_quota { "Other settings" } else { "Settings" };
-    let way = match (topology.driver.capabilities().probes_hosts, reader) {
-        (true, Reader::Operator) => ": `--check-hosts` does that",
-        (true, Reader::Reviewer) => "",
-        (false, _) if has_settings => ": `policy.syncSettings` does that",
-        (false, _) => return None,
+    let has_settings = topology.members.iter().any(|entry| !settings_of(entry).is_empty());
+    let can_refresh = topology.driver.capabilities().probes_hosts && reader == Reader::Operator;
+    let unread = if can_refresh {
+        "The hosts were not read: `--refresh` does that."
+    } else {
+        "The hosts were not read."
     };
-    Some(format!("{settings} were not compared{way}.").into())
+    let has_quota = plan.findings.iter().any(|finding| finding.code == OTHER_QUOTA);
+    let others = if has_quota { "Other settings" } else { "Settings" };
+    Some(match plan.settings_base() {
+        Some(_) if has_settings => {
+            format!("The settings are those that were last applied. {unread}").into()
+        }
+        None if has_settings && !topology.driver.capabilities().probes_hosts => {
+            format!("{unread} {others} were not compared: `policy.syncSettings` does that.").into()
+        }
+        _ => unread.into(),
+    })
 }

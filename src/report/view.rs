@@ -121,7 +121,9 @@ fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
 fn whole_graph(plan: &Document) -> Vec<GraphStep> {
     let effects = Effects::new(plan, Reader::Operator, Depth::Normal);
     let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {
-        let parts = [checked_title(plan, step).as_str().to_owned()].into_iter().chain(effects.in_full(step));
+        let parts = [checked_title(plan, step).as_str().to_owned()]
+            .into_iter()
+            .chain(effects.in_full(step));
         GraphStep { title: parts.collect::<Vec<_>>().join("; ").into(), ..shown }
     });
     steps.collect()

@@ -86,10 +86,13 @@ impl NextQuota {
         let (present, size) = present.filter(|present| quota < *present).zip(size)?;
         let percent = size.0.saturating_mul(100).checked_div(quota.0)?;
         (percent >= NEARLY_FULL).then(|| {
-            Finding::warning("W0383", format!("the database will be at {percent} % of the new quota"))
-                .detail(format!("{member} has {size}, and its quota goes from {present} to {quota}"))
-                .detail("at 100 %, the NOSPACE alarm blocks all writes")
-                .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", present.0))
+            Finding::warning(
+                "W0383",
+                format!("the database will be at {percent} % of the new quota"),
+            )
+            .detail(format!("{member} has {size}, and its quota goes from {present} to {quota}"))
+            .detail("at 100 %, the NOSPACE alarm blocks all writes")
+            .help(format!("write `{QUOTA}: \"{}\"` into `host.env`", present.0))
         })
     }
 

@@ -81,7 +81,9 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     if extra_policy.removes_failed_joins {
         warn("`policy.onFailedJoin` takes effect only in plans that the command line makes");
     }
-    if extra_policy.syncs_settings {
+    if extra_policy.refreshes {
+        warn("`policy.refresh` takes effect only in plans that the command line makes");
+    } else if extra_policy.syncs_settings {
         warn("`policy.syncSettings` takes effect only in plans that the command line makes");
     }
     if hooks.programs().next().is_some() {

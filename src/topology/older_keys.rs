@@ -1,5 +1,5 @@
 //! Keys of a topology file for which the released [`Topology`](super::Topology) has no field: those that only the first
-//! release had, and `policy.syncSettings`.
+//! release had, `policy.syncSettings` and `policy.refresh`.
 //!
 //! These keys are taken out of the file's values, or rewritten, before serde reads the rest.
 
@@ -7,6 +7,7 @@ use schemars::Schema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::base::json::is_default;
 use crate::base::spelling::nearest;
 use crate::topology::findings::Findings;
 use crate::topology::identity;
@@ -38,8 +39,11 @@ const ALWAYS_RESERVED: [&str; 11] = [
 pub(crate) struct ExtraPolicy {
     /// `onFailedJoin: remove`.
     pub(crate) removes_failed_joins: bool,
-    /// `syncSettings`.
+    /// `syncSettings`, which `refresh` implies.
     pub(crate) syncs_settings: bool,
+    /// `refresh`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) refreshes: bool,
     /// `backupDir`, even if `backup: none` prevents plans from using it.
     pub(crate) backup_dir: Option<String>,
     /// `driver.exec.reboot`.
@@ -61,21 +65,42 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
         }
     }
     let on_failed_join = take_word(file, "/policy", "onFailedJoin", ON_FAILED_JOIN, out);
+    let (sync_settings, refresh) =
+        (switch(file, "syncSettings", out), switch(file, "refresh", out));
+    let refreshes = refresh == Some(true);
+    if refreshes {
+        check_refresh(file, sync_settings, out);
+    }
     ExtraPolicy {
         removes_failed_joins: on_failed_join == Some("remove"),
-        syncs_settings: sync_settings(file, out),
+        syncs_settings: sync_settings == Some(true) || refreshes,
+        refreshes,
         backup_dir: backup_dir(file, out),
         reboot_program: reboot_program(file, out),
     }
 }
 
-fn sync_settings(file: &mut Value, out: &mut Findings) -> bool {
-    let value = remove(file, "/policy", "syncSettings").unwrap_or(Value::Bool(false));
-    if !value.is_boolean() {
-        out.invalid_value("/policy", "syncSettings", "write `true` or `false`, without quotes");
+/// Removes a key of `policy` that is on or off, and returns its value.
+fn switch(file: &mut Value, key: &str, out: &mut Findings) -> Option<bool> {
+    let value = remove(file, "/policy", key);
+    if value.as_ref().is_some_and(|value| !value.is_boolean()) {
+        out.invalid_value("/policy", key, "write `true` or `false`, without quotes");
     }
-    report_misspelt(file, "/policy", &["syncSettings"], out);
-    value == true
+    report_misspelt(file, "/policy", &[key], out);
+    value?.as_bool()
+}
+
+fn check_refresh(file: &Value, sync_settings: Option<bool>, out: &mut Findings) {
+    if file.pointer("/driver/kind").is_none_or(|kind| kind != "ssh") {
+        let help = "write `driver: { kind: ssh }`, or use `syncSettings: true` instead, which reads no host";
+        out.report("E0124", ["/policy/refresh"], "`policy.refresh` needs the `ssh` driver", help);
+    } else if sync_settings == Some(false) {
+        out.invalid_value(
+            "/policy",
+            "syncSettings",
+            "delete it: `refresh: true` implies `syncSettings: true`",
+        );
+    }
 }
 
 fn reboot_program(file: &mut Value, out: &mut Findings) -> Option<Vec<String>> {
@@ -163,6 +188,8 @@ pub(super) fn policy_schema(schema: &mut Schema) {
     add_property(schema, "onFailedJoin", json!({ "description": about, "enum": ON_FAILED_JOIN }));
     let about = "Restart each member whose `host.env` has changed since it was last applied. A plan has it in `requires`.";
     add_property(schema, "syncSettings", json!({ "description": about, "type": "boolean" }));
+    let about = "Read the hosts for every plan, and restart each member whose settings differ from the file. Needs the `ssh` driver, and implies `syncSettings`.";
+    add_property(schema, "refresh", json!({ "description": about, "type": "boolean" }));
 }
 
 /// Adds the older keys to the schema of `driver.exec`.

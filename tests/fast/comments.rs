@@ -273,7 +273,7 @@ fn notes_name_no_flag() {
         comment.lines().all(|line| !line.contains("`--") || line.contains("manual run")),
         "{comment}"
     );
-    for fact in ["Settings were not compared.", "its client URL goes away"] {
+    for fact in ["The hosts were not read.", "its client URL goes away"] {
         assert!(comment.contains(fact), "{comment}");
     }
 }

@@ -157,3 +157,40 @@ fn no_changes_says_what_was_not_compared() {
     let [text, ..] = shown(&inputs);
     assert!(says(&text, "Settings were not compared") && !text.contains("matches"), "{text}");
 }
+
+#[test]
+fn values_that_etcd_rejects_late_in_its_start_are_refused() {
+    let suite = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA";
+    for (wanted, is_refused) in [
+        (json!({ "ETCD_CIPHER_SUITES": format!("{suite}256") }), false),
+        (json!({ "ETCD_CIPHER_SUITES": format!("{suite}265") }), true),
+        (json!({ "ETCD_CIPHER_SUITES": "ECDHE-RSA-AES128-GCM-SHA256" }), true),
+        (json!({ "ETCD_LISTEN_METRICS_URLS": "https://0.0.0.0:2381" }), true),
+        (
+            json!({ "ETCD_LISTEN_METRICS_URLS": "https://0.0.0.0:2381", "ETCD_CERT_FILE": "/a.crt" }),
+            false,
+        ),
+    ] {
+        let plan = synced(THREE, &json!({}), &wanted).document();
+        assert_eq!(plan.findings.iter().any(|it| it.code == "E0528"), is_refused, "{wanted}");
+    }
+}
+
+#[test]
+fn a_cut_to_just_above_the_database_has_a_warning() {
+    for (quota, warns) in [(1010, true), (2000, false)] {
+        let mut inputs = synced(
+            THREE,
+            &json!({}),
+            &json!({ "ETCD_QUOTA_BACKEND_BYTES": format!("{quota}000") }),
+        );
+        for member in &mut inputs.recording.live.members {
+            (member.db_size, member.quota) = (Some(Size(1_000_000)), Some(Size(4_000_000)));
+        }
+        let plan = inputs.document();
+        assert_eq!(
+            (restarts(&plan), plan.findings.iter().any(|it| it.code == "W0383")),
+            (3, warns)
+        );
+    }
+}

@@ -66,6 +66,14 @@ impl Desk {
         told
     }
 
+    /// Writes an edited copy of a topology file of the sandbox.
+    pub(crate) fn edit(&self, from: &str, to: &str, change: impl FnOnce(&mut serde_yaml::Value)) {
+        let folder = self.folder.path().join("sandbox");
+        let mut file = serde_yaml::from_slice(&fs::read(folder.join(from)).unwrap()).unwrap();
+        change(&mut file);
+        fs::write(folder.join(to), serde_yaml::to_string(&file).unwrap()).unwrap();
+    }
+
     /// Writes a topology file that replaces `infra2` with another member.
     pub(crate) fn replace(&self, file: &str, name: &str) {
         let text = fs::read_to_string(self.folder.path().join("sandbox/topology.yaml")).unwrap();

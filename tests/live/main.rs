@@ -48,6 +48,7 @@ mod rollouts;
 mod runs;
 mod soak;
 mod stalled_learners;
+mod starts;
 mod status;
 mod upgrades;
 mod upkeep;

@@ -57,3 +57,34 @@ async fn a_rollout_changes_only_what_was_shown_and_stops_at_a_cluster_that_is_no
     assert_eq!(fleet.apply(&ids, 0), ["unchanged", "applied"]);
     assert_eq!(fleet.apply(&ids, 0), ["unchanged", "unchanged"]);
 }
+
+/// A hook of the first cluster kills the member that the second one removes, so its data can no longer be compared.
+#[test]
+#[ignore = "long"]
+fn a_new_warning_about_data_stops_a_cluster_at_its_turn() {
+    let fleet = Fleet::new();
+    let [first, second] = &fleet.0;
+    let status = second.run("status -f sandbox/topology.yaml", 0);
+    let leads = |name: &str| status.lines().any(|it| it.contains(name) && it.contains("leader"));
+    let follower = usize::from(leads("infra0"));
+    second.edit("topology.yaml", "next.yaml", |file| {
+        file["members"].as_sequence_mut().unwrap().remove(follower);
+        file["policy"]["allowEvenVoters"] = true.into();
+        file["policy"]["wipeRemoved"] = true.into();
+    });
+    let home = format!("sandbox/members/infra{follower}/{}", second.address(follower));
+    let pid = second.folder.path().join(home).join("etcd.pid");
+    let kill = format!("kill -KILL $(cat {})", pid.display());
+    first.edit("next.yaml", "next.yaml", |file| {
+        file["hooks"]["afterStart"] = vec!["sh", "-c", &kill].into()
+    });
+
+    let results = fleet.run("apply --yes", 3);
+    assert_eq!([&results[0]["outcome"], &results[1]["outcome"]], ["applied", "refused"]);
+    assert!(
+        ["W0340", "E0525"].iter().all(|code| results[1].to_string().contains(code)),
+        "{}",
+        results[1]
+    );
+    assert_eq!(fleet.run("apply --yes", 0)[1]["outcome"], "applied");
+}

@@ -1,5 +1,6 @@
 //! Gives the commands of a story to the real engine, phase by phase as `src/cli` does.
 
+mod convergence;
 mod inputs;
 mod output;
 mod review;
@@ -142,6 +143,7 @@ impl Life {
             judge.check_settings(&plan, &output, &self.world, &self.site);
             judge.after_apply(&plan, &output, || self.clone().status(), &self.world);
             self.judge = judge;
+            self.check_convergence(command, mishap, &plan, &output);
             if could_record && self.world.takes_writes() {
                 self.check_id_continues(command, mishap, &plan, &output);
             }
@@ -217,12 +219,12 @@ impl Life {
     ) -> Result<Exit, Vec<Finding>> {
         match command {
             Command::Apply(flags) => {
-                let (plan, task) = self.plan(flags, scene).await?;
+                let (plan, task) = self.plan(flags, true, scene).await?;
                 (output.is_from_file, output.is_upkeep) = (true, matches!(task, Task::Upkeep(_)));
                 self.apply(Rc::new(plan), Some(&task), flags.until, scene, output).await
             }
             Command::Plan(flags) => {
-                let (plan, _) = self.plan(flags, scene).await?;
+                let (plan, _) = self.plan(flags, false, scene).await?;
                 scene.with(|state| self.note_review(&plan, flags, &state.world));
                 Ok(self.save(&plan, scene, output))
             }
@@ -272,16 +274,22 @@ impl Life {
         problems
     }
 
-    async fn plan(&self, flags: &Flags, scene: &Scene) -> Result<(Document, Task), Vec<Finding>> {
+    async fn plan(
+        &self,
+        flags: &Flags,
+        is_for_apply: bool,
+        scene: &Scene,
+    ) -> Result<(Document, Task), Vec<Finding>> {
         let request = self.request(task(flags, &self.topology), flags);
         let newest = scene.with(|state| state.world.newest().map(|replica| replica.cluster));
         let topology =
             self.topology_with(if flags.has(Switch::Destroy) { newest } else { self.cluster_id });
         let cluster = self.client(&topology, scene);
+        scene.with(|state| state.probed_file = self.site.refreshes().then(|| Rc::clone(&topology)));
         let plan = plan_live(
             &topology,
             &request,
-            EvidenceFlags::default(),
+            EvidenceFlags { is_for_apply, ..EvidenceFlags::default() },
             &cluster,
             &mut Machines(scene.clone()),
         )
@@ -436,6 +444,7 @@ impl Life {
             allow_outage: flags.has(Switch::AllowOutage),
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
             syncs_settings: self.site.syncs_settings(),
+            refreshes: self.site.refreshes() && !flags.has(Switch::NoRefresh),
             reboot_program: Some(vec!["reboot".to_owned()]),
             hooks: serde_json::from_value(hooks).unwrap(),
             ..Request::default()

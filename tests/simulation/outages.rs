@@ -49,6 +49,8 @@ fn a_restart_that_would_bring_no_quorum_is_refused() {
 fn a_deleted_quota_is_the_default() {
     let recorded = "cluster m1 m2 m3 quota=256 driver=exec policy=syncSettings\napply";
     ends(&format!("{recorded}\nfile m1 m2 m3 quota=none\napply"), Exit::Refused, "E0343");
+    let outage = "crash 1\ncrash 2\ncrash 3\nfile m1 m2 m3 quota=none";
+    ends(&format!("{recorded}\n{outage}\napply --restart all"), Exit::Refused, "E0343");
     ends(
         "cluster m1 m2 m3 quota=256\nfile m1 m2 m3 quota=none\napply --restart all",
         Exit::Refused,
@@ -125,6 +127,7 @@ fn a_start_without_a_quorum_is_judged_by_the_disks() {
         Exit::Done,
         "W0497",
     );
+    ends("cluster m1 version=3.5\ncrash 1\nfile m1 version=3.7\nrecover", Exit::Refused, "E0208");
 }
 
 #[test]

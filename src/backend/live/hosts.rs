@@ -33,6 +33,10 @@ impl HostOperations for Machines {
         self.check_hosts(plan, plan.settings()).await
     }
 
+    fn checked(&self) -> Option<hosts::HostSection> {
+        self.checked_hosts()
+    }
+
     fn next_quotas(&self) -> BTreeMap<Name, Size> {
         self.next_quotas.clone()
     }

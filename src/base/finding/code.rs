@@ -68,6 +68,8 @@ pub(crate) const RESTORED: &str = "W0482";
 pub(crate) const BACK_TO_BACKUP: [&str; 2] = [ROLLED_BACK, RESTORED];
 /// A member has other settings than the file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
+/// A host differs from the file, or will not start its member as it runs now.
+pub(crate) const HOST_DRIFT: [&str; 4] = ["W0513", OTHER_SETTINGS, "W0516", "W0520"];
 /// A certificate is not for the client URL.
 pub(crate) const CLIENT_NAME: &str = "W0519";
 /// An alarm keeps etcd from writing one of etcdplan's keys.

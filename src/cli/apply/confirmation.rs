@@ -9,6 +9,7 @@ use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
+use crate::report::concerns_data_or_tls;
 
 /// Checked even if nothing would change, so that a pipeline fails now and not on its first real change.
 pub(super) fn check_can_ask(args: &Apply, console: Console) -> Result<(), Finding> {
@@ -66,6 +67,20 @@ pub(super) fn confirm_all<'p>(
     }
     let name = questions.iter().map(|(_, answer)| *answer).rfind(|answer| *answer != "yes");
     ask("To apply all of this in that order,", name.unwrap_or("yes"), console)
+}
+
+/// One prompt covers several clusters, but not a danger to data or TLS that has come up since.
+pub(super) fn check_was_confirmed(plan: &Document, confirmed: &[Finding]) -> Result<(), Finding> {
+    let is_new =
+        |finding: &&Finding| confirmed.iter().all(|known| known.message != finding.message);
+    let grave = plan.findings.iter().filter(|finding| concerns_data_or_tls(finding));
+    let refusal = Finding::refusal(
+        "E0525",
+        "this cluster has a new warning about its data or TLS, so it was not changed",
+    )
+    .details(grave.filter(is_new).map(|finding| finding.message.clone()))
+    .help("review the plan above, and run the same command again");
+    if refusal.details.is_empty() { Ok(()) } else { Err(refusal) }
 }
 
 /// What a plan does, and what must be typed for it.

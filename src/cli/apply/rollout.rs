@@ -32,6 +32,8 @@ pub(in crate::cli) struct Stage<'f> {
     /// The [`LastChange::stamp`] of the cluster, if its record could be read.
     stamp: Option<String>,
     pub turn: Option<Turn>,
+    /// Whether the hosts were checked for that plan, so that any other warning of its turn is new.
+    is_checked: bool,
 }
 
 /// A plan, and what the cluster has on record.
@@ -42,6 +44,7 @@ pub(in crate::cli) struct Sighting {
     /// The ids of the interrupted changes of which the plan is the rest.
     continued: Vec<String>,
     has_different_data: bool,
+    is_checked: bool,
 }
 
 pub(in crate::cli) struct Rollout<'f> {
@@ -66,8 +69,16 @@ impl<'f> Rollout<'f> {
         let stages = files.iter().zip(plans).zip(sightings).map(|((file, plan), sighting)| {
             let sighting = sighting.ok();
             let stamp = sighting.as_ref().and_then(|it| it.stamp.clone());
+            let is_checked = sighting.as_ref().is_some_and(|it| it.is_checked);
             let seen = sighting.zip(plan.as_ref().ok()).map(|(it, plan)| it.seen(plan));
-            Stage { file, plan, target: Target { seen, ..Target::default() }, stamp, turn: None }
+            Stage {
+                file,
+                plan,
+                target: Target { seen, ..Target::default() },
+                stamp,
+                turn: None,
+                is_checked,
+            }
         });
         Ok(Self { stages: stages.collect(), stop: None, passed: 0 })
     }
@@ -176,7 +187,9 @@ impl Stage<'_> {
         let (file, expect) = (vec![self.file.path.clone()], vec![ChangeIds(vec![id])]);
         let args = &Apply { file, expect, yes: true, ..args.clone() };
         let console = Console { final_result: Some(recorder), ..console };
-        let exit = apply_one(args, recorder, console).unwrap_or_else(|why| console.fail(&why));
+        let confirmed = self.is_checked.then_some(surveyed.findings.as_slice());
+        let exit =
+            apply_one(args, confirmed, recorder, console).unwrap_or_else(|why| console.fail(&why));
         console.invocation.set_turn(None);
         recorder.record(|result| {
             result.set_exit(exit);
@@ -243,15 +256,18 @@ impl Stage<'_> {
 }
 
 impl Sighting {
+    /// With `is_for_apply`, the hosts of the steps are checked.
     pub(in crate::cli) async fn live(
         file: &FleetFile,
+        is_for_apply: bool,
         (requests, hosts, connection): (&Requests, HostFlags, &Connection),
         console: Console,
     ) -> Result<Self, Vec<Finding>> {
         let wanted = file.wanted()?;
         let (cluster, machines) =
             (&connection.cluster(Some(wanted), console).await?, &mut wanted.machines(console)?);
-        let flags = EvidenceFlags { checks_hosts: hosts.check_hosts, skips_hashes: false };
+        let flags =
+            EvidenceFlags { checks_hosts: hosts.check_hosts, is_for_apply, skips_hashes: false };
         let (request, patience) =
             (&request(wanted, requests, hosts), wanted.topology.policy.step_timeout.0);
         let plan =
@@ -271,7 +287,14 @@ impl Sighting {
         let is_doubtful = !plan.needs_run() && last_change.iter().any(|last| !last.finished);
         let has_different_data = plan.requires().divergence.is_some()
             || (is_doubtful && !cluster.verify(&plan.base).await.comparison.groups.is_empty());
-        Ok(Self { plan, last_change, stamp, continued, has_different_data })
+        Ok(Self {
+            plan,
+            last_change,
+            stamp,
+            continued,
+            has_different_data,
+            is_checked: is_for_apply,
+        })
     }
 
     /// For a plan from a recording.
@@ -282,6 +305,7 @@ impl Sighting {
             stamp: None,
             continued: Vec::new(),
             has_different_data: false,
+            is_checked: false,
         }
     }
 

@@ -47,7 +47,7 @@ fn apply_all(
     Ok(exit)
 }
 
-/// Plans all clusters, and prints the plans.
+/// Plans all clusters, checks their hosts, and prints the plans.
 pub(in crate::cli) fn survey<'f>(
     fleet: &'f Fleet,
     args: &Apply,
@@ -66,8 +66,9 @@ pub(in crate::cli) fn survey<'f>(
         return Err(Finding::error(code::USAGE, message).into());
     }
     let flags = (&args.requests, args.hosts, &args.connection);
-    let rollout =
-        Rollout::survey(fleet, &files, async |file| Sighting::live(file, flags, console).await)?;
+    let rollout = Rollout::survey(fleet, &files, async |file| {
+        Sighting::live(file, true, flags, console).await
+    })?;
     let results = results(rollout.stages.iter());
     console.print(&results.render(Format::Text, args.verbose, console))?;
     if files.len() > 1 {

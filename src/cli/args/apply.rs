@@ -25,7 +25,7 @@ pub(in crate::cli) struct Apply {
     /// Saved plan to apply, as written by `plan -o`
     #[arg(group = "what", conflicts_with_all = ["restart", "replace", "trust", "allow_outage"])]
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
-    #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy", "reboot"])]
+    #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy", "reboot", "refresh"])]
     pub plan: Option<PathBuf>,
     /// Plan these topology files or directories, and apply them in order
     #[arg(short, long, value_name = "FILE", group = "what", num_args = 1..)]

@@ -7,6 +7,12 @@ use crate::cli::connection::SshFlags;
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct HostFlags {
+    /// Read the hosts, and restart members whose settings have drifted. Default with `policy.refresh`
+    #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
+    pub refresh: bool,
+    /// Compare the file with the settings that the cluster has recorded, and not with the hosts
+    #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
+    pub no_refresh: bool,
     /// Also check the members' machines, and compare their etcd settings with the topology file
     #[arg(long)]
     pub check_hosts: bool,

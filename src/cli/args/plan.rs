@@ -23,10 +23,10 @@ use crate::cli::connection::Connection;
     etcdplan plan -f prod.yaml --restart all -o restart.plan.json
 
   Check that every host would come back from a reboot:
-    etcdplan plan -f prod.yaml --reboot all --check-hosts
+    etcdplan plan -f prod.yaml --reboot all --refresh
 
-  See which settings must change for every member to match `host.env`:
-    etcdplan plan -f prod.yaml --sync-settings
+  Compare the settings on the hosts with a file that lacks `policy.refresh`:
+    etcdplan plan -f prod.yaml --refresh
 
   Free space when the database is full:
     etcdplan plan -f prod.yaml --free-space

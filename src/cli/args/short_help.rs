@@ -4,7 +4,7 @@ use clap::Command;
 
 /// The commands that have too many flags for one screen, each with those that `-h` shows.
 const COMMON: [(&str, &[&str]); 8] = [
-    ("plan", &["file", "out", "verbose", "restart", "replace", "free_space", "check_hosts"]),
+    ("plan", &["file", "out", "verbose", "restart", "replace", "free_space", "no_refresh"]),
     ("apply", &["plan", "file", "yes", "until", "restart", "replace", "free_space"]),
     ("status", &["file", "format", "check_data", "endpoints", "hosts", "from_host"]),
     ("doctor", &["file", "verbose", "no_keys", "endpoints", "hosts", "from_host"]),

@@ -45,7 +45,7 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
     fleet.name_skipped(console);
     job.warn_of_unknown_order(fleet, &args.file);
     let flags = (&args.requests, args.hosts, &args.connection);
-    let see = async |file| Sighting::live(file, flags, console).await;
+    let see = async |file| Sighting::live(file, false, flags, console).await;
     let rollout = Rollout::survey(fleet, &fleet.at_least_one_cluster()?, see)?;
     let mut run = Run::new(job, fleet, rollout, console)?;
     if run.rollout.stages.iter().filter(|it| it.target.verdict() == Verdict::Apply).count() > 1 {

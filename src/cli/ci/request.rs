@@ -76,7 +76,10 @@ fn plan<'f>(
     let names = &FileNames::new(fleet, &args.file);
     let see = async |file| match args.live {
         Some(_) => OneFile::new(file, names, args).plan(console).await.map(Sighting::recorded),
-        None => Sighting::live(file, (&args.requests, args.hosts, &args.connection), console).await,
+        None => {
+            Sighting::live(file, false, (&args.requests, args.hosts, &args.connection), console)
+                .await
+        }
     };
     let stages = Rollout::survey(fleet, &files, see)?.stages.into_iter();
     let (own, others): (Vec<_>, _) =

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
 use crate::config::{Key, Stored, Values};
-use crate::evidence::given_settings::listeners_of;
 use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret_values;
 use crate::topology::MemberSpec;
@@ -35,18 +34,26 @@ impl Drift {
         }
         for (key, listeners) in listeners_of(entry) {
             let is_own = entry.own_listeners().any(|(own, _)| own == key.as_str());
-            let serves = |present: &Urls| listeners.iter().all(|url| present.iter().any(|it| covers(it, url)));
+            let serves = |present: &Urls| {
+                listeners.iter().all(|url| present.iter().any(|it| covers(it, url)))
+            };
             // The default listeners are only a guess, unless the process has them.
-            let is_needed = is_own || facts.running().is_some_and(|running| serves(&listed(running.get(&key).map(String::as_str))));
+            let is_needed = is_own
+                || facts
+                    .running()
+                    .is_some_and(|running| serves(&listed(running.get(&key).map(String::as_str))));
             let differs = |has: Option<&str>| {
                 let present = &listed(has);
                 (is_needed && !serves(present))
-                    || present.iter().any(|url| closed.contains(url) || (is_own && has_other_scheme(url, listeners)))
+                    || present.iter().any(|url| {
+                        closed.contains(url) || (is_own && has_other_scheme(url, listeners))
+                    })
             };
             let how = where_it_differs(&key, facts, differs);
             from_file.extend(how.map(|how| (key, and_the_file(&how, &listeners.to_string()))));
         }
-        let edits = stored.as_ref().zip(facts.running()).map(|(stored, running)| edits(stored, running));
+        let edits =
+            stored.as_ref().zip(facts.running()).map(|(stored, running)| edits(stored, running));
         let mut pending = Vec::new();
         for Edit { key, now, next } in edits.into_iter().flatten() {
             if let Some(value) = own_field(entry, key).filter(|it| !key.is_same(Some(it), next)) {
@@ -54,7 +61,8 @@ impl Drift {
                 from_file.insert(key.clone(), and_the_file(&how, &value));
             } else if !wanted.contains_key(key) && !from_file.contains_key(key) {
                 let (now, next) = (shown(now), shown(next));
-                pending.push(format!("{key}: it runs with {now}, and its next start will use {next}"));
+                pending
+                    .push(format!("{key}: it runs with {now}, and its next start will use {next}"));
             }
         }
         Self { from_file, pending }
@@ -67,8 +75,13 @@ impl Drift {
 }
 
 /// The value of the process if it `differs`, or else the stored one.
-fn where_it_differs(key: &Key, facts: &HostFacts, differs: impl Fn(Option<&str>) -> bool) -> Option<String> {
-    let running = facts.running().map(|values| ("it runs with", values.get(key).map(String::as_str)));
+fn where_it_differs(
+    key: &Key,
+    facts: &HostFacts,
+    differs: impl Fn(Option<&str>) -> bool,
+) -> Option<String> {
+    let running =
+        facts.running().map(|values| ("it runs with", values.get(key).map(String::as_str)));
     let stored = facts.stored.as_ref().map(|stored| ("its next start will use", stored.get(key)));
     let (words, has) = running.into_iter().chain(stored).find(|(_, has)| differs(*has))?;
     Some(format!("{words} {}", shown(has)))
@@ -107,6 +120,14 @@ pub(crate) fn variables(entry: &MemberSpec) -> Values {
     variables.collect()
 }
 
+/// The listen URLs of an entry, whether they are its own or the defaults.
+pub(crate) fn listeners_of(entry: &MemberSpec) -> [(Key, &Urls); 2] {
+    [
+        (Key::named("ETCD_LISTEN_PEER_URLS"), &entry.host.listen_peer_urls),
+        (Key::named("ETCD_LISTEN_CLIENT_URLS"), &entry.host.listen_client_urls),
+    ]
+}
+
 /// etcd listens only on IP addresses, and `host.address` is often a name that only ssh knows.
 fn with_listen_address(urls: &str, entry: &MemberSpec) -> String {
     let advertised = entry.peer_urls.iter().chain(&entry.client_urls).map(Url::host);
@@ -139,7 +160,7 @@ struct Edit<'a> {
 
 fn edits<'a>(stored: &'a Values, running: &'a Values) -> impl Iterator<Item = Edit<'a>> {
     let only_running = running.keys().filter(|key| !stored.contains_key(*key));
-    stored.keys().chain(only_running).filter(|key| key.flag().is_some()).filter_map(|key| {
+    stored.keys().chain(only_running).filter(|key| key.flag().is_some()).filter_map(move |key| {
         let [next, now] = [stored, running].map(|values| values.get(key).map(String::as_str));
         (!key.is_same(now, next)).then_some(Edit { key, now, next })
     })

@@ -14,7 +14,7 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
 use crate::config::{NotUnderstood, Stored, Values};
 use crate::evidence::hosts::{
-    ApiServer, BootFacts, Listener, Readiness, Recreation, Relocation, Starter, Supervisor, Unsupported,
+    ApiServer, BootFacts, Listener, Readiness, Recreation, Starter, Supervisor, Unsupported,
 };
 
 /// What a probe found for one member on one host.
@@ -117,6 +117,36 @@ pub(crate) struct RunningEtcd {
     /// Whether its database was deleted, so that the open file is the only copy.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_deleted_database: bool,
+}
+
+/// How the file's location differs from the one in use.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Relocation {
+    pub differences: Vec<Difference>,
+    /// What a new member finds at the file's location. Data that the old member takes with it does not count.
+    pub destination: HostFacts,
+}
+
+/// One field of `host`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(rename = "LocationDifference")]
+pub(crate) struct Difference {
+    pub field: LocationField,
+    pub in_use: String,
+    pub in_file: String,
+}
+
+/// The fields of `host` that say where a member runs.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema, strum::Display,
+)]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase")]
+pub(crate) enum LocationField {
+    DataDir,
+    WalDir,
+    Unit,
 }
 
 /// Where a member's data is or will be. All paths are paths on the host.

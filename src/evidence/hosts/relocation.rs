@@ -1,40 +1,9 @@
 //! A member that runs in another directory or unit than its entry names. Only a replacement moves it there.
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
 use crate::base::finding::Finding;
 use crate::base::help::GROW_FIRST;
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{DataState, HostFacts};
-
-/// How the file's location differs from the one in use.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Relocation {
-    pub differences: Vec<Difference>,
-    /// What a new member finds at the file's location. Data that the old member takes with it does not count.
-    pub destination: HostFacts,
-}
-
-/// One field of `host`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-#[schemars(rename = "LocationDifference")]
-pub(crate) struct Difference {
-    pub field: LocationField,
-    pub in_use: String,
-    pub in_file: String,
-}
-
-/// The fields of `host` that say where a member runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema, strum::Display)]
-#[serde(rename_all = "camelCase")]
-#[strum(serialize_all = "camelCase")]
-pub(crate) enum LocationField {
-    DataDir,
-    WalDir,
-    Unit,
-}
+use crate::evidence::hosts::{DataState, Difference, LocationField, Relocation};
 
 impl Relocation {
     /// Whether the data goes to another directory. The old data is then renamed instead of deleted.
@@ -49,13 +18,18 @@ impl Relocation {
             format!("`host.{field}`: it uses `{in_use}`, and the file says `{in_file}`")
         });
         let kept: Vec<_> = all().map(|it| format!("`{}: {}`", it.field, it.in_use)).collect();
-        let finding = Finding::refusal("E0523", format!("{member} does not run where the file says"));
+        let finding =
+            Finding::refusal("E0523", format!("{member} does not run where the file says"));
         let finding = if cluster.standing().voters == 1 {
-            finding.detail("only a replacement moves it, and the only voter cannot be replaced").help(GROW_FIRST)
+            finding
+                .detail("only a replacement moves it, and the only voter cannot be replaced")
+                .help(GROW_FIRST)
         } else {
             finding.help(format!("to move it there, replace it: `--replace {member}`"))
         };
-        finding.details(lines).help(format!("to keep it where it is, write {} into its `host`", kept.join(" and ")))
+        finding
+            .details(lines)
+            .help(format!("to keep it where it is, write {} into its `host`", kept.join(" and ")))
     }
 
     /// Data at the new location may be the real data, which somebody has copied or mounted there.
@@ -64,11 +38,18 @@ impl Relocation {
         let moved = self.differences.iter().filter(|it| it.field != LocationField::Unit);
         let paths: Vec<_> = moved.map(|difference| format!("`{}`", difference.in_file)).collect();
         (self.moves_data() && found.state != DataState::Empty).then(|| {
-            let owner = found.owner.map(|it| format!("it is that of member {} of cluster {}", it.member, it.cluster));
-            Finding::refusal("E0512", format!("`{host}`: there is already etcd data in {}", paths.join(" or ")))
-                .details(owner)
-                .detail(format!("the new {member} needs an empty directory, and gets its data from the leader"))
-                .help("if nobody needs that data, move it out of that directory")
+            let owner = found
+                .owner
+                .map(|it| format!("it is that of member {} of cluster {}", it.member, it.cluster));
+            Finding::refusal(
+                "E0512",
+                format!("`{host}`: there is already etcd data in {}", paths.join(" or ")),
+            )
+            .details(owner)
+            .detail(format!(
+                "the new {member} needs an empty directory, and gets its data from the leader"
+            ))
+            .help("if nobody needs that data, move it out of that directory")
         })
     }
 }

@@ -53,7 +53,7 @@ impl ProcessDriver {
                 pid,
                 settings: None,
                 is_supervised: true,
-has_deleted_database: false,
+                has_deleted_database: false,
             }),
             data: read_headers(&path),
             ..HostFacts::default()

@@ -25,7 +25,8 @@ impl ProcessDriver {
             return Err(verify_start::not_verified(start));
         };
         let settings = settings_of(pid, &start.entry.as_ref().map(variables).unwrap_or_default());
-        let process = RunningEtcd { pid, settings, is_supervised: true, has_deleted_database: false };
+        let process =
+            RunningEtcd { pid, settings, is_supervised: true, has_deleted_database: false };
         verify_start::compare(start, HostFacts { process: Some(process), ..HostFacts::default() })
     }
 }
@@ -45,12 +46,15 @@ fn holder(database: &Path, started: Option<u32>) -> Option<u32> {
 fn settings_of(pid: u32, wanted: &Values) -> Option<Values> {
     let words = |name| {
         let bytes = fs::read(format!("/proc/{pid}/{name}")).ok()?;
-        Some(Vec::from_iter(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned)))
+        Some(Vec::from_iter(
+            String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned),
+        ))
     };
     let environment = words("environ")?;
     let pairs = environment.iter().filter_map(|variable| variable.split_once('='));
     let environment = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let mut values = config::of_process(&words("cmdline")?, &environment, |key| wanted.contains_key(key));
+    let mut values =
+        config::of_process(&words("cmdline")?, &environment, |key| wanted.contains_key(key));
     for (key, value) in &mut values {
         *value = secret_values::redacted(key, value, wanted);
     }

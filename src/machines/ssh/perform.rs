@@ -40,7 +40,10 @@ impl SshDriver {
             let job = &Job { task, ..job.clone() };
             let host = Host::probed(job, &self.probe(job).await?.facts);
             let host = Host { aside_suffix: Some(owner.removed_suffix()), ..host };
-            return self.client.run(&Script::over_ssh(job, &host), &mut |line| say(line.into())).await;
+            return self
+                .client
+                .run(&Script::over_ssh(job, &host), &mut |line| say(line.into()))
+                .await;
         }
         self.perform_once(job, say).await?;
         if !job.begins_a_cluster() {

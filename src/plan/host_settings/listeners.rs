@@ -50,7 +50,8 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
         let is_default = entry.own_listeners().all(|(key, _)| key != side.key.as_str());
         let values = if inherited.contains_key(&side.key) { inherited } else { &own };
         let listed = urls(values, &side.key);
-        let present: Urls = listed.iter().filter(|url| !job.closes.contains(url)).cloned().collect();
+        let present: Urls =
+            listed.iter().filter(|url| !job.closes.contains(url)).cloned().collect();
         let is_in_use = facts.running().is_none_or(|running| urls(running, &side.key) == present);
         // If a healthy member keeps its advertised URLs, its current listeners are proven to serve them, even
         // behind NAT.

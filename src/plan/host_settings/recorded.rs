@@ -15,21 +15,58 @@ use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::pair;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
-use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::host_settings::sync::{Mode, SettingsSync};
 use crate::plan::request::{Request, Task};
 use crate::topology::{MemberSpec, Topology};
 
-/// If the file has the policy, every plan that may start a member shows the settings that it changes, and records them.
-pub(crate) fn add_record(draft: &mut Draft, seen: &Recording, request: &Request) {
+/// What each member was last given, if the file compares that.
+pub(crate) fn record(
+    topology: &Topology,
+    seen: &Recording,
+    request: &Request,
+) -> Option<GivenSettings> {
     let may_start = !matches!(request.task, Task::Upkeep(_) | Task::Destroy);
-    if request.syncs_settings && may_start && seen.evidence.unread_keys.is_none() {
-        let given = seen.evidence.settings.clone();
-        draft.requires.sync_settings = Some(SettingsBase { given, found: BTreeSet::new() });
+    if !request.syncs_settings || !may_start || seen.evidence.unread_keys.is_some() {
+        return None;
     }
+    let mut given = seen.evidence.settings.clone();
+    if let Some((intent, pairing)) =
+        seen.evidence.intent.as_ref().zip(pair(topology, &seen.live).ok())
+    {
+        for (entry, live) in pairing.kept {
+            given.recall_listeners(live.id, entry, &intent.settings);
+        }
+    }
+    Some(given)
 }
 
-/// Corrects that record by what the members and the hosts show. Returns the members to restart.
-pub(crate) fn compare(
+/// If the file has the policy, every plan that may start a member shows the settings that it changes, and records them.
+pub(crate) fn add_record(draft: &mut Draft, seen: &Recording, request: &Request) {
+    let given = record(&draft.topology, seen, request);
+    draft.requires.sync_settings =
+        given.map(|given| SettingsBase { given, found: BTreeSet::new() });
+}
+
+/// The members to restart for their settings, by the record and by the hosts.
+pub(crate) fn drifted(
+    draft: &mut Draft,
+    seen: &Recording,
+    request: &Request,
+    on_hosts: &SettingsSync,
+) -> Result<BTreeSet<Name>, Vec<Finding>> {
+    let begun = request.change().and_then(|change| change.begun_restarts.as_ref());
+    Ok(match begun.filter(|_| on_hosts.mode != Mode::Sync) {
+        Some(begun) if on_hosts.mode == Mode::Refresh && !request.syncs_settings => begun.clone(),
+        // The record in the intent has what the hosts showed then.
+        Some(begun) => &compare(draft, seen, request, &SettingsSync::default())? & begun,
+        None => {
+            &compare(draft, seen, request, on_hosts)? | &on_hosts.restarts.keys().cloned().collect()
+        }
+    })
+}
+
+/// Corrects the record by what the members and the hosts show. Returns the members whose record differs from the file.
+fn compare(
     draft: &mut Draft,
     seen: &Recording,
     request: &Request,
@@ -51,8 +88,11 @@ pub(crate) fn compare(
         return Ok(restarts);
     }
     let mut base = draft.requires.sync_settings.take().unwrap_or_default();
+    let is_refresh = on_hosts.mode == Mode::Refresh;
     for (entry, live) in pair(&draft.topology, &seen.live)?.kept {
         let differs = |given: &GivenSettings| !given.changes(Some(live.id), entry).is_empty();
+        // Without a record, only the host can show a difference.
+        let is_left_to_host = is_refresh && !base.given.0.contains_key(&live.id);
         correct_quota(&mut base.given, live);
         if seen.evidence.databases.get(live).is_some_and(|database| database.has_no_quota)
             && entry.host.env.get(QUOTA).is_some_and(|it| quota_setting(Some(it)).is_some())
@@ -60,13 +100,18 @@ pub(crate) fn compare(
             base.given.0.entry(live.id).or_default().insert(Key::named(QUOTA), Some("-1".into()));
         }
         if on_hosts.matching.contains(&live.id) && differs(&base.given) {
-            base.given.confirm(live.id, entry);
+            let mut entry = entry.clone();
+            base.given.add_removals(live.id, &mut entry);
+            base.given.confirm(live.id, &entry);
             base.found.insert(live.id);
+        }
+        if let Some(drifted) = on_hosts.restarts.get(&entry.name).filter(|_| is_refresh) {
+            base.given.disprove(live.id, entry, drifted);
         }
         // The new settings of an unfinished apply may be why a member is down.
         let was_restarted =
             seen.evidence.intent.is_some() && base.given.has_unfinished_start(live.id);
-        if differs(&base.given) && (live.health.may_run() || was_restarted) {
+        if differs(&base.given) && !is_left_to_host && (live.health.may_run() || was_restarted) {
             restarts.insert(entry.name.clone());
         }
     }
@@ -89,7 +134,9 @@ pub(crate) fn left_out(plan: &Document) -> Vec<Finding> {
     let Some(base) = plan.settings_base().filter(|_| !plan.is_recovery()) else {
         return Vec::new();
     };
-    let kept = plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep);
+    let kept = plan.changes.iter().filter(|change| {
+        change.kind == ChangeKind::Keep && plan.live(change).is_none_or(|it| !it.health.may_run())
+    });
     let warnings = kept.filter_map(|change| {
         let (name, changes) =
             (&change.member, base.given.changes(change.member_id, plan.wanted(change)?));
@@ -152,7 +199,9 @@ impl Document {
     /// The entry of a step's member, with an empty value for each setting that the step removes.
     pub(crate) fn entry_for(&self, step: &Step) -> Option<MemberSpec> {
         let mut entry = self.topology.member(&step.action.member)?.clone();
-        let Some(base) = self.settings_base().filter(|_| step.op().starts()) else { return Some(entry) };
+        let Some(base) = self.settings_base().filter(|_| step.op().starts()) else {
+            return Some(entry);
+        };
         let mut given = base.given.clone();
         // Another host may still have a setting that was removed from this one.
         if self.arrives(step) {
@@ -162,7 +211,8 @@ impl Document {
             given.add_removals(id, &mut entry);
         }
         // A new member copies settings from a peer, which may have yet to lose them.
-        let copies = self.topology.driver.capabilities().probes_hosts && self.is_first_start_of_learner(step);
+        let copies = self.topology.driver.capabilities().probes_hosts
+            && self.is_first_start_of_learner(step);
         for peer in self.steps.iter().filter(|peer| copies && peer.op().restarts()) {
             for removed in self.changed_settings(peer).into_iter().filter(|it| it.to.is_empty()) {
                 entry.host.env.entry(removed.key.to_string()).or_default();
@@ -187,7 +237,7 @@ impl Document {
         new.peer_urls.shares_host(&old.peer_urls).then_some(old.id)
     }
 
-    /// Adds to a record what `--sync-settings` has found on the hosts.
+    /// Adds to a record the settings that the hosts were found to have.
     pub(crate) fn add_found_settings(&self, record: &mut GivenSettings) {
         let Some(SettingsBase { given, found }) = self.settings_base() else { return };
         record.0.extend(found.iter().filter_map(|id| Some((*id, given.0.get(id)?.clone()))));

@@ -1,68 +1,232 @@
-//! Which members `--sync-settings` restarts.
+//! What follows from comparing the hosts with the file: which members restart, and which differences remain.
+//!
+//! Drift never blocks a repair. What a plan cannot correct refuses it only if it has nothing else to do.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::json;
+use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
-use crate::evidence::hosts::Drift;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::config::Key;
+use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::hosts::{Drift, HostFacts, Site, unchecked};
+use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::plan::request::Request;
-use crate::topology::Topology;
+use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
-/// What `--sync-settings` asks for. A change of settings is a restart whose diff is in the section `hosts`.
+const WITHOUT_HOSTS: &str = "to plan without reading the hosts: `--no-refresh`";
+
+/// The comparison of all members. A change of settings is a restart whose diff is in the section `hosts`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SettingsSync {
-    /// Without the flag, all lists are empty.
-    pub is_asked: bool,
-    pub restarts: BTreeSet<Name>,
+    pub mode: Mode,
+    /// The members to restart, each with the settings that differ.
+    pub restarts: BTreeMap<Name, BTreeSet<Key>>,
     /// The members that run with the settings of the file.
     pub matching: BTreeSet<MemberId>,
-    /// Refusals for the running members whose settings could not be read, and so cannot be compared.
-    pub refusals: Vec<Finding>,
+    /// The differences that no step corrects, and the hosts that were not read.
+    unresolved: Vec<Unresolved>,
+}
+
+/// Whether drift on a host is planned.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// It is only reported.
+    #[default]
+    Report,
+    /// `policy.refresh`, or `--refresh`.
+    Refresh,
+    /// `--sync-settings`, which refuses any plan if a running member cannot be compared.
+    Sync,
+}
+
+/// What stands between one member and the file.
+#[derive(Clone, Debug)]
+struct Unresolved {
+    /// For a plan that has nothing else to do.
+    refusal: Finding,
+    /// For any other plan. `None`: it is refused too.
+    warning: Option<Finding>,
+    member: MemberId,
+}
+
+/// One member, and what it is compared with.
+struct Subject<'a> {
+    /// With an empty value for each setting that the file has dropped.
+    entry: MemberSpec,
+    /// The listeners that the file has dropped.
+    closed: Urls,
+    live: &'a LiveMember,
+    site: &'a Site,
+    /// Whether an unfinished apply restarts it. Its new settings may be why it is down.
+    was_restarted: bool,
 }
 
 impl SettingsSync {
-    /// Selects every member whose settings differ. A member that is down is started only if an unfinished apply has
-    /// restarted it, because its new settings may be why it is down.
-    pub(crate) fn new(topology: &Topology, recording: &Recording, request: &Request) -> Self {
-        let is_asked = request.change().is_some_and(|change| change.sync_settings);
-        if !is_asked {
-            return Self::default();
-        }
-        let (mut sync, intent) =
-            (Self { is_asked, ..Self::default() }, recording.evidence.intent.as_ref());
-        let steps = intent.iter().flat_map(|intent| &intent.steps);
-        let begun: BTreeSet<_> =
-            steps.filter(|step| step.op().restarts()).map(|step| &step.member).collect();
-        for site in recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
+    /// `record` has what the members were last given, if the file compares that.
+    pub(crate) fn new(
+        topology: &Topology,
+        seen: &Recording,
+        record: &GivenSettings,
+        request: &Request,
+    ) -> Self {
+        let Some(change) = request.change() else { return Self::default() };
+        let mode = match (change.sync_settings, request.refreshes) {
+            (true, _) => Mode::Sync,
+            (false, true) if seen.evidence.hosts.is_some() && seen.live.standing().has_quorum() => {
+                Mode::Refresh
+            }
+            (false, _) => Mode::Report,
+        };
+        let (mut sync, intent) = (Self { mode, ..Self::default() }, seen.evidence.intent.as_ref());
+        let begun = intent.map(Intent::restarts).unwrap_or_default();
+        for site in seen.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| topology.member(name));
-            let live = site.member_id.and_then(|id| recording.live.member(id));
-            let (Some(entry), Some(live)) = (entry, live) else { continue };
-            let was_restarted = begun.contains(&entry.name) && site.facts().is_ok();
-            if !live.health.may_run() && !was_restarted {
-                continue;
-            }
-            match site.facts() {
-                Ok(facts) if facts.settings().is_none() && !entry.host.env.is_empty() => {
-                    let message = format!("the settings of {} were not compared", entry.name);
-                    let why = facts.not_understood.iter();
-                    let refusal = Finding::refusal("E0516", message)
-                        .details(why.map(|unread| format!("`{}`: {}", unread.file, unread.why)))
-                        .help("change the settings manually, then restart the members: `--restart all`");
-                    sync.refusals.push(refusal);
-                }
-                Ok(facts) if Drift::between(entry, facts).from_file.is_empty() => {
-                    sync.matching.extend(facts.running().map(|_| live.id));
-                }
-                Ok(_) => drop(sync.restarts.insert(entry.name.clone())),
-                Err(why) => sync.refusals.push(why.clone()),
-            }
+            let live = site.member_id.and_then(|id| seen.live.member(id));
+            let (Some(mut entry), Some(live)) = (entry.cloned(), live) else { continue };
+            record.add_removals(live.id, &mut entry);
+            let (closed, was_restarted) =
+                (record.closed_listeners(live.id, &entry), begun.contains(&entry.name));
+            sync.compare(
+                &Subject { entry, closed, live, site, was_restarted },
+                topology,
+                &seen.live,
+            );
+        }
+        if change.reboots {
+            (sync.restarts, sync.unresolved) = Default::default();
         }
         // Repeating the command continues the same change, even for members whose settings are already written.
-        if intent.is_some_and(|intent| intent.topology_digest == json::digest(topology)) {
-            sync.restarts.extend(begun.into_iter().cloned());
+        if mode == Mode::Sync
+            && intent.is_some_and(|it| it.topology_digest == json::digest(topology))
+        {
+            for name in begun {
+                sync.restarts.entry(name).or_default();
+            }
         }
         sync
     }
+
+    /// The same, if the restarts would have another change refused. `None`: there are none to leave out.
+    pub(crate) fn without_restarts(&self) -> Option<Self> {
+        (self.mode == Mode::Refresh && !self.restarts.is_empty())
+            .then(|| Self { restarts: BTreeMap::new(), ..self.clone() })
+    }
+
+    /// The findings about what remains. `is_handled` says whether the plan starts or removes a member: the checks of
+    /// those steps judge its host.
+    pub(crate) fn findings(
+        &self,
+        is_empty: bool,
+        is_handled: impl Fn(MemberId) -> bool,
+    ) -> Vec<Finding> {
+        let finding = |Unresolved { refusal, warning, member }: &Unresolved| match warning {
+            Some(warning) if !is_empty => (!is_handled(*member)).then(|| warning.clone()),
+            _ => Some(refusal.clone()),
+        };
+        self.unresolved.iter().filter_map(finding).collect()
+    }
+
+    fn compare(
+        &mut self,
+        Subject { entry, closed, live, site, was_restarted }: &Subject<'_>,
+        topology: &Topology,
+        cluster: &Observation,
+    ) {
+        let (name, member) = (&entry.name, live.id);
+        let facts = match (site.facts(), self.mode) {
+            (Ok(facts), _) => facts,
+            (Err(why), Mode::Refresh) => {
+                let refusal = Finding { severity: Severity::Refusal, ..why.clone() };
+                let refusal =
+                    if live.health.may_run() { refusal } else { with_repairs(refusal, live) }
+                        .help(WITHOUT_HOSTS);
+                return self.unresolved.push(Unresolved {
+                    refusal,
+                    warning: Some(unchecked(why)),
+                    member,
+                });
+            }
+            (Err(why), Mode::Sync) if live.health.may_run() => {
+                return self.refuse(member, why.clone());
+            }
+            (Err(_), _) => return,
+        };
+        if let Some(relocation) = &facts.relocation {
+            return self.leave(member, relocation.refusal(name, cluster));
+        }
+        if self.mode == Mode::Report || !(live.health.may_run() || *was_restarted) {
+            return;
+        }
+        let down = cluster.down().next().and_then(|id| cluster.member(id));
+        let drift = Drift::between(entry, closed, facts);
+        let stored = HostFacts { process: None, ..facts.clone() };
+        let is_written =
+            facts.stored.is_some() && Drift::between(entry, closed, &stored).from_file.is_empty();
+        let may_write = topology.host.settings == SettingsPolicy::Write && facts.stored.is_some();
+        let differs =
+            Finding::refusal("E0524", format!("the settings of {name} differ from the file"))
+                .details(drift.lines());
+        if facts.settings().is_none() && !entry.host.env.is_empty() {
+            let why = facts
+                .not_understood
+                .iter()
+                .map(|unread| format!("`{}`: {}", unread.file, unread.why));
+            let unread =
+                Finding::refusal("E0516", format!("the settings of {name} were not compared"))
+                    .details(why);
+            match self.mode {
+                Mode::Sync => self.refuse(
+                    member,
+                    unread.help(
+                        "change the settings manually, then restart the members: `--restart all`",
+                    ),
+                ),
+                Mode::Refresh | Mode::Report => self.leave(member, unread.help(WITHOUT_HOSTS)),
+            }
+        } else if drift.from_file.is_empty() {
+            self.matching.extend(facts.running().map(|_| member));
+        } else if self.mode == Mode::Refresh && !may_write && !is_written {
+            let help = format!(
+                "change them with the tool that owns them, then restart the member: `--restart {name}`"
+            );
+            self.leave(
+                member,
+                differs.detail("etcdplan may not write the settings on that host").help(help),
+            );
+        } else if let Some(down) =
+            down.filter(|_| self.mode == Mode::Refresh && live.health.may_run())
+        {
+            let differs = differs.detail(format!(
+                "no member is restarted for drift while {down} is {}",
+                down.health
+            ));
+            self.leave(member, with_repairs(differs, down));
+        } else {
+            self.restarts.insert(name.clone(), drift.from_file.into_keys().collect());
+        }
+    }
+
+    fn refuse(&mut self, member: MemberId, refusal: Finding) {
+        self.unresolved.push(Unresolved { refusal, warning: None, member });
+    }
+
+    fn leave(&mut self, member: MemberId, refusal: Finding) {
+        let warning = Finding {
+            severity: Severity::Warning,
+            code: code::OTHER_SETTINGS.into(),
+            ..refusal.clone()
+        };
+        self.unresolved.push(Unresolved { refusal, warning: Some(warning), member });
+    }
+}
+
+/// A plan that repairs a member is never refused for drift.
+fn with_repairs(finding: Finding, down: &LiveMember) -> Finding {
+    finding
+        .help(format!("bring back {down}, and run the same command again"))
+        .help("if its host is gone, replace its entry in the file with one for a new host")
 }

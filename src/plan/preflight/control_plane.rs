@@ -58,7 +58,7 @@ impl Reviewer<'_> {
         let flags = ["--node-name", &entry.name, "--apiserver-advertise-address", address];
         let flags = shell_words::join(flags);
         let is_compared = entry.host.env.is_empty() || self.plan.settings_base().is_some();
-        let sync = if is_compared { "" } else { " --sync-settings" };
+        let sync = if is_compared { "" } else { " --refresh" };
         Some(
             finding
                 .help(format!("print the join command on `{}`: `{PRINT_JOIN}`", peer.host))

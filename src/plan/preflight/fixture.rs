@@ -7,6 +7,7 @@ use crate::base::finding::Finding;
 use crate::base::url::{Scheme, Urls};
 use crate::cluster::observation::Observation;
 use crate::config::{Key, Mount, Place, Setting, Stored, Syntax};
+use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{
     Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, Kubelet,
     ManifestState, Owner, Readiness, RunningEtcd, Seen, Site, Sites, Supervisor, Unit,
@@ -14,6 +15,8 @@ use crate::evidence::hosts::{
 use crate::evidence::recording::Recording;
 use crate::plan::diff::Requests;
 use crate::plan::document::Document;
+use crate::plan::make::make;
+use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::plan::{self, PlanOptions};
 use crate::topology::{DriverKind, Topology};
 
@@ -136,6 +139,18 @@ impl Bed {
         plan.into()
     }
 
+    /// The plan of a file with `policy.refresh`, for a cluster with this record.
+    pub(super) fn refreshed(&self, record: &GivenSettings) -> Document {
+        let task = Task::Change(ChangeRequest { members: self.requests.clone(), ..<_>::default() });
+        let mut seen = self.recording();
+        seen.evidence.settings = record.clone();
+        make(
+            &self.topology,
+            &seen,
+            &Request { task, syncs_settings: true, refreshes: true, ..<_>::default() },
+        )
+    }
+
     pub(super) fn recording(&self) -> Recording {
         let mut seen = Recording::from(self.live.clone());
         seen.evidence.hosts = Some(self.hosts.clone());
@@ -212,10 +227,10 @@ fn host(number: usize, owner: Option<Owner>) -> HostFacts {
             ..Unit::default()
         }),
         process: owner.map(|_| RunningEtcd {
-has_deleted_database: false,
             pid: 7,
             settings: Some(stored.values()),
             is_supervised: true,
+            has_deleted_database: false,
         }),
         stored: Some(stored),
         data: DataDirectory {

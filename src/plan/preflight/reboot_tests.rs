@@ -33,10 +33,10 @@ fn a_member_must_come_back_as_it_is() {
     assert_eq!(of_unit(|bed| bed.host(3).boot.unlisted_mount = Some("/data".into())), "W0563");
     assert_eq!(of_unit(|bed| bed.host(3).forced_in = Some("/etc/etcd".into())), "E0515");
     assert_eq!(of_unit(|bed| bed.host(3).readiness.version = "3.5.31".parse().ok()), "E0512");
-    assert_eq!(of_unit(|bed| edit(bed, &Key::NAME, "default")), "E0563 W0516");
+    assert_eq!(of_unit(|bed| edit(bed, &Key::NAME, "default")), "E0563 W0515");
     let elsewhere =
         |bed: &mut Bed| edit(bed, &Key::named("ETCD_LISTEN_PEER_URLS"), "https://10.0.0.3:1");
-    assert_eq!(of_unit(elsewhere), "E0563 W0516");
+    assert_eq!(of_unit(elsewhere), "E0563 W0515");
     let in_config_file = |bed: &mut Bed| {
         bed.host(3).process.as_mut().unwrap().settings = None;
         let entry = &mut bed.topology.members[2];
@@ -70,6 +70,10 @@ fn all_that_runs_on_the_host_counts() {
     assert_eq!(of_unit(second_etcd), "W0561");
     let second_member = |bed: &mut Bed| {
         second_etcd(bed);
+        let addresses = bed.host(2).machine.addresses.clone();
+        for (interface, of_second) in addresses {
+            bed.host(3).machine.addresses.entry(interface).or_default().extend(of_second);
+        }
         bed.host(2).machine = bed.host(3).machine.clone();
     };
     assert_eq!(of_unit(second_member), "E0561");

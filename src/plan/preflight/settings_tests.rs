@@ -3,6 +3,7 @@
 use super::fixture::{Bed, codes};
 use super::review;
 use crate::config::Key;
+use crate::evidence::given_settings::GivenSettings;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::request::{ChangeRequest, Request, Task};
 
@@ -97,8 +98,9 @@ fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let task = Task::Change(ChangeRequest { sync_settings: true, ..ChangeRequest::default() });
     let request = Request { task, ..Request::default() };
     let restarts = |bed: &Bed| {
-        let sync = SettingsSync::new(&bed.topology, &bed.recording(), &request);
-        sync.restarts.iter().map(ToString::to_string).collect::<Vec<_>>()
+        let sync =
+            SettingsSync::new(&bed.topology, &bed.recording(), &GivenSettings::default(), &request);
+        sync.restarts.keys().map(ToString::to_string).collect::<Vec<_>>()
     };
     bed.ask_for("GOGC", "50");
     assert_eq!(bed.findings().matches("W0515").count(), 3);

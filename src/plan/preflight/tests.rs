@@ -224,7 +224,8 @@ fn data_does_not_land_in_the_root_directory() {
     (1..=3).for_each(|number| bed.store(number, "ETCD_DATA_DIR", ""));
     bed.assert_finds("etcd would use `/m4.etcd`");
     bed.topology.members[2].host.data_dir = Some("/data/m4".to_owned());
-    assert_eq!(bed.findings(), "");
+    // The next start of the members that stay would lose their data too.
+    assert_eq!(codes(&bed.review().findings), "W0520 W0520");
 }
 
 #[test]

@@ -4,7 +4,12 @@ use super::fixture::Bed;
 use crate::base::finding::code::LESS_TLS;
 use crate::base::url::{Scheme, Urls};
 use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::peer_certificates::Lack;
+use crate::evidence::recording::Recording;
 use crate::plan::less_tls;
+use crate::plan::make::make;
+use crate::plan::request::Request;
+use crate::topology::DataPolicy;
 use crate::topology::DriverKind;
 
 const CA: &str = "ETCD_TRUSTED_CA_FILE";
@@ -25,10 +30,12 @@ fn secured(mut bed: Bed) -> Bed {
 
 /// The warnings with the facts of the hosts, and without them.
 fn warnings(bed: &Bed) -> [Vec<String>; 2] {
-    [bed.review().findings, less_tls::in_file(&bed.plan(), &GivenSettings::default())].map(|all| {
-        let about_tls = all.iter().filter(|finding| finding.code == LESS_TLS);
-        about_tls.map(|finding| finding.message.as_str().to_owned()).collect()
-    })
+    [bed.review().findings, less_tls::in_file(&bed.plan(), &GivenSettings::default(), None)].map(
+        |all| {
+            let about_tls = all.iter().filter(|finding| finding.code == LESS_TLS);
+            about_tls.map(|finding| finding.message.as_str().to_owned()).collect()
+        },
+    )
 }
 
 #[test]
@@ -78,4 +85,23 @@ fn a_ca_file_alone_keeps_the_check() {
     let mut bed = secured(Bed::restart());
     bed.ask_for("ETCD_CLIENT_CERT_AUTH", "false");
     assert_eq!(warnings(&bed)[0], [""; 0]);
+}
+
+#[test]
+fn new_peer_urls_need_certificates_that_still_have_the_old_ones() {
+    let mut bed = Bed::new("m1 m2 m3");
+    for entry in &mut bed.topology.members {
+        let moved =
+            entry.peer_urls.iter().map(|url| url.on_host(&url.host().replace("10.0.", "10.1.")));
+        (entry.peer_urls, entry.data) = (moved.collect(), DataPolicy::InPlace);
+    }
+    bed.topology.cluster.id = Some(bed.live.cluster_id);
+    let mut seen = Recording::from(bed.live.clone());
+    seen.live.observed_at = "2026-01-01T00:00:00Z".to_owned();
+    assert!(make(&bed.topology, &seen, &Request::default()).applyable);
+    seen.evidence.certificates.lacking =
+        bed.live.members.iter().map(|it| (it.id, [Lack::Name].into())).collect();
+    let refused = make(&bed.topology, &seen, &Request::default());
+    let refusal = refused.findings.iter().find(|finding| finding.code == "E0360").unwrap();
+    assert!(refusal.to_string().contains("it lacks `10.0.0."), "{refusal}");
 }

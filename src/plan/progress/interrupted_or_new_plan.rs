@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
+use crate::base::json;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::model::ClusterModel;
@@ -22,6 +23,7 @@ use crate::plan::progress::interrupted_move::is_between_hosts;
 use crate::plan::progress::repeated_replace::{has_failed, without_effect};
 use crate::plan::progress::stale::health::matches_file;
 use crate::plan::request::{Request, Task};
+use crate::topology::Topology;
 
 /// The draft with which planning continues.
 pub(crate) struct Resumption {
@@ -71,8 +73,10 @@ fn choose(
     if request.reboots() || !intent.reboots.0.is_empty() {
         return instead(fresh);
     }
-    let earlier =
-        find_steps(&recording_then(intent, &now.live), &request_then(intent, &now.live, request));
+    let earlier = find_steps(
+        &recording_then(intent, &now.live),
+        &request_then(intent, &now.live, request, &fresh.topology),
+    );
     let Some(interrupted) = Interrupted::find(earlier, intent, now, replace) else {
         return instead(fresh);
     };
@@ -143,7 +147,12 @@ fn recording_then(intent: &Intent, now: &Observation) -> Recording {
 }
 
 /// `--replace` may be left out once the old member is removed.
-fn request_then(intent: &Intent, now: &Observation, request: &Request) -> Request {
+fn request_then(
+    intent: &Intent,
+    now: &Observation,
+    request: &Request,
+    topology: &Topology,
+) -> Request {
     let is_add = |step: &&Action| matches!(step.op(), Op::AddLearner { .. });
     let joining = intent.steps.iter().filter(is_add).map(|step| &step.member);
     let replaced =
@@ -151,6 +160,8 @@ fn request_then(intent: &Intent, now: &Observation, request: &Request) -> Reques
     let mut request = request.clone();
     if let Task::Change(change) = &mut request.task {
         change.members.replace.extend(replaced.cloned());
+        let is_same_file = intent.topology_digest == json::digest(topology);
+        change.begun_restarts = is_same_file.then(|| intent.restarts());
     }
     request
 }

@@ -184,10 +184,13 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
 /// version.
 pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version);
-    let written = on_disks.clone().min().filter(|_| remains.backup.is_none() && !remains.is_downgrading())?;
+    let written =
+        on_disks.clone().min().filter(|_| remains.backup.is_none() && !remains.is_downgrading())?;
     let wanted = topology.cluster.version?;
     // A new cluster has the version 3.0 for a few seconds.
-    let skipped = on_disks.max().filter(|newest| newest.minor > 0 && newest.is_minor_before(wanted) && !newest.is_beside(wanted));
+    let skipped = on_disks.max().filter(|newest| {
+        newest.minor > 0 && newest.is_minor_before(wanted) && !newest.is_beside(wanted)
+    });
     let (code, Version { major, minor, .. }) = match skipped {
         Some(newest) => ("E0208", newest),
         None if wanted.is_minor_before(written) => ("E0209", written),

@@ -82,7 +82,8 @@ pub(super) fn can_create_wal(start: &Start<'_>) -> Vec<Finding> {
     let Some(wal) = data.wal_dir.as_ref().filter(|_| start.job.is_new()) else { return Vec::new() };
     let real = readiness.links.get(wal).unwrap_or(wal);
     let is_mounted = readiness.file_systems.get(wal).is_some_and(|disk| disk.mount_point == *real);
-    let is_volume = supervisor.mounts().is_some_and(|mounts| mounts.iter().any(|it| it.host == *wal));
+    let is_volume =
+        supervisor.mounts().is_some_and(|mounts| mounts.iter().any(|it| it.host == *wal));
     Vec::from_iter((is_mounted || is_volume).then(|| {
         start
             .refusal(format!("etcd cannot create its WAL in `{wal}`, which is a mount point"))

@@ -12,7 +12,7 @@ use crate::laws::Law;
 use crate::operator::{Life, Output};
 use crate::scene::Scene;
 use crate::story::{Accident, Blow, Command, Flags, Mishap};
-use crate::world::{HEARTBEAT, QUOTA, World, in_effect};
+use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, QUOTA, World, in_effect};
 
 /// A change that was shown, and the world that it was shown for.
 pub(super) struct Review {
@@ -37,7 +37,7 @@ impl Life {
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         let pipeline = Self { topology: Rc::clone(&review.topology), ..self.clone() };
         let accepted = scene.play(Box::pin(async {
-            let (plan, _) = pipeline.plan(&review.flags, &scene).await.ok()?;
+            let (plan, _) = pipeline.plan(&review.flags, false, &scene).await.ok()?;
             let cluster = pipeline.client(&plan.topology, &scene);
             check_is_expected(&plan, review.plan.change_id()?, &cluster).await.ok()?;
             plan.applyable.then_some(plan)
@@ -74,7 +74,8 @@ impl Life {
             let given = review.topology.host.env.get(setting);
             let wanted = in_effect(setting, given);
             let Some((then, now)) = has(&review.world).zip(has(&self.world)) else { continue };
-            if now != then && now != wanted {
+            // An id covers the recorded old value, which an edit on a host does not change.
+            if now != then && now != wanted && ![now, then].contains(&DRIFTED_HEARTBEAT) {
                 let is_recorded = [&review.world, &self.world]
                     .iter()
                     .any(|world| world.recorded(setting).contains_key(&id));
@@ -122,7 +123,7 @@ impl Life {
         };
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
         let is_refused = scene.play(Box::pin(async {
-            let Ok((rest, _)) = self.plan(&flags, &scene).await else { return false };
+            let Ok((rest, _)) = self.plan(&flags, false, &scene).await else { return false };
             check_is_expected(&rest, id, &self.client(&rest.topology, &scene)).await.is_err()
         }));
         self.judge.require(

@@ -9,8 +9,8 @@ use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Document, GivenSettings, Hook,
-    HookCall, HostOperations, HostReport, Inspected, Inspection, Job, JobKind, OnCopy, Purpose,
-    Recording, Say, Sites, StoredState, V2Keys, check_before_start, check_disks_are_empty,
+    HookCall, HostOperations, HostReport, HostSection, Inspected, Inspection, Job, JobKind, OnCopy,
+    Purpose, Recording, Say, Sites, StoredState, V2Keys, check_before_start, check_disks_are_empty,
     check_owner, review_findings,
 };
 use etcdplan::machines::Script;
@@ -385,8 +385,8 @@ impl HostOperations for Machines {
         None
     }
 
-    async fn facts(&self, _: &Observation, _: &GivenSettings) -> Option<Sites> {
-        None
+    async fn facts(&self, live: &Observation, _: &GivenSettings) -> Option<Sites> {
+        self.0.with(|state| Some(state.world.facts_of_all(state.probed_file.as_ref()?, Some(live))))
     }
 
     async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
@@ -427,7 +427,7 @@ impl HostOperations for Machines {
         }
         // A review takes longer than the rest of a command, so sound worlds go without.
         self.0.with(|state| {
-            if state.world.was_meddled_with {
+            if state.world.was_meddled_with || state.site.refreshes() {
                 let facts = state.world.facts_of_all(&plan.topology, Some(&plan.base));
                 findings.extend(review_findings(plan, &facts));
             } else if state.world.hosts.values().any(|host| !host.defects.is_empty()) {
@@ -435,6 +435,10 @@ impl HostOperations for Machines {
             }
         });
         permit(findings)
+    }
+
+    fn checked(&self) -> Option<HostSection> {
+        None
     }
 
     fn next_quotas(&self) -> BTreeMap<Name, Size> {

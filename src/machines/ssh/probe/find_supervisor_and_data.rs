@@ -133,9 +133,7 @@ impl Inventory<'_> {
 
     /// Whether a unit has a process on other data.
     pub(super) fn runs_another(&self, installation: &Installation, data: &RawDirectory) -> bool {
-        self.processes.iter().any(|process| {
-            installation.has(process) && !self.uses(process, data)
-        })
+        self.processes.iter().any(|process| installation.has(process) && !self.uses(process, data))
     }
 
     /// Whether a unit with a wrapper script runs etcd on this data. The process cannot show that, because a

@@ -85,7 +85,8 @@ pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess>
     };
     let mut processes = answer.parse("pid", process);
     // A member that installs a snapshot still has its old database open for a while.
-    let intact: Vec<_> = processes.iter().filter(|it| !it.has_deleted_database).map(|it| it.pid).collect();
+    let intact: Vec<_> =
+        processes.iter().filter(|it| !it.has_deleted_database).map(|it| it.pid).collect();
     processes.retain(|process| !process.has_deleted_database || !intact.contains(&process.pid));
     processes
 }

@@ -19,9 +19,14 @@ pub(super) struct Displaced {
 impl Target {
     /// The same member, wherever it is on its host. `None`: the file names no location, or there is no member yet.
     fn anywhere(&self) -> Option<Self> {
-        let is_located = self.supervisor.is_some() || self.data_dir.is_some() || self.wal_dir.is_some();
-        (is_located && self.member.is_some())
-            .then(|| Self { supervisor: None, data_dir: None, wal_dir: None, ..self.clone() })
+        let is_located =
+            self.supervisor.is_some() || self.data_dir.is_some() || self.wal_dir.is_some();
+        (is_located && self.member.is_some()).then(|| Self {
+            supervisor: None,
+            data_dir: None,
+            wal_dir: None,
+            ..self.clone()
+        })
     }
 
     fn data_without_wal(&self) -> Option<Directories> {
@@ -53,10 +58,19 @@ impl Inventory<'_> {
         let is_same_data = named.data.real_path == actual.data.real_path
             || (actual.database.is_some() && named.database == actual.database);
         let unit = found.installation.as_ref().filter(|own| process.is_some_and(|it| own.has(it)));
-        let other_unit = unit.filter(|own| target.supervisor.iter().any(|name| !own.is_called(name)));
+        let other_unit =
+            unit.filter(|own| target.supervisor.iter().any(|name| !own.is_called(name)));
         let in_use = [
-            (LocationField::DataDir, &target.data_dir, (!is_same_data).then_some(&*actual.data.path)),
-            (LocationField::WalDir, &target.wal_dir, (named.real_wal != actual.real_wal).then_some(&*actual.real_wal)),
+            (
+                LocationField::DataDir,
+                &target.data_dir,
+                (!is_same_data).then_some(&*actual.data.path),
+            ),
+            (
+                LocationField::WalDir,
+                &target.wal_dir,
+                (named.real_wal != actual.real_wal).then_some(&*actual.real_wal),
+            ),
             (LocationField::Unit, &target.supervisor, other_unit.map(|own| own.name())),
         ];
         let differences = in_use.into_iter().filter_map(|(field, in_file, in_use)| {
@@ -67,18 +81,27 @@ impl Inventory<'_> {
         let new_data = target.data_without_wal().filter(|_| differs(LocationField::DataDir));
         let new_data = new_data.and_then(|paths| self.directories.get(&paths));
         // The state of `named` may be that of the member's own database, whose WAL is not there.
-        let new_wal = Some(named).filter(|_| differs(LocationField::WalDir) && named.data.state != DataState::WithoutLog);
-        let obstacle = new_data.into_iter().chain(new_wal).find(|it| it.data.state != DataState::Empty);
+        let new_wal = Some(named).filter(|_| {
+            differs(LocationField::WalDir) && named.data.state != DataState::WithoutLog
+        });
+        let obstacle =
+            new_data.into_iter().chain(new_wal).find(|it| it.data.state != DataState::Empty);
         let Directories { data, wal } = target.directories_or(found.directories.clone());
         let successor = Target {
             member: None,
             owners: Vec::new(),
-            supervisor: target.supervisor.clone().or(found.installation.as_ref().map(|own| own.name().to_owned())),
+            supervisor: target
+                .supervisor
+                .clone()
+                .or(found.installation.as_ref().map(|own| own.name().to_owned())),
             data_dir: Some(data),
             wal_dir: wal,
             ..target.clone()
         };
-        let in_use = Target { supervisor: target.supervisor.clone().filter(|_| other_unit.is_none()), ..anywhere };
+        let in_use = Target {
+            supervisor: target.supervisor.clone().filter(|_| other_unit.is_none()),
+            ..anywhere
+        };
         let obstacle = obstacle.map(|found| found.data.clone());
         (!differences.is_empty()).then_some(Displaced { in_use, successor, differences, obstacle })
     }

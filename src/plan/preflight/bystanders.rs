@@ -1,0 +1,121 @@
+//! What the hosts show besides the steps: drift from the file, and whatever would break a member's next start or boot.
+
+use crate::base::finding::{Finding, code};
+use crate::base::url::Urls;
+use crate::cluster::action::DataLocation;
+use crate::cluster::observation::LiveMember;
+use crate::evidence::hosts::{Drift, HostFacts, Site, unchecked};
+use crate::plan::job::Job;
+use crate::plan::preflight::Reviewer;
+use crate::plan::start_obstacles::{self, Cause, Occasion, Start, as_warning, obstacles};
+use crate::topology::MemberSpec;
+
+impl Reviewer<'_> {
+    /// A host that is off and only has a dead member to clean up never blocks the repair of the cluster.
+    pub(super) fn of_members(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for live in &self.plan.base.members {
+            let Some(site) = self.hosts.of_member(live.id) else { continue };
+            let jobs = || self.jobs.iter().filter(|job| self.hosts.of_job(job) == Some(site));
+            let facts = match site.facts() {
+                Ok(facts) => facts,
+                Err(why) => {
+                    let is_needed = live.health.may_run() && jobs().next().is_some();
+                    findings.push(if is_needed { why.clone() } else { unchecked(why) });
+                    continue;
+                }
+            };
+            let is_started = jobs().any(Job::starts);
+            let forced = start_obstacles::forced(&site.host, &live.to_string(), facts);
+            findings.extend(forced.filter(|_| !is_started).map(|it| as_warning("W0513", it)));
+            let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
+            let Some(entry) = entry else { continue };
+            if jobs().next().is_none() && live.health.may_run() {
+                findings.extend(self.of_next_boot(entry, live, site, facts));
+            }
+            findings.extend(facts.lacks_etcdutl(&site.host));
+            if !facts.awaits_kubeadm {
+                findings.extend(self.of_drift(
+                    entry,
+                    facts,
+                    is_started && !self.plan.reboots_hosts(),
+                ));
+            }
+        }
+        findings
+    }
+
+    /// Checks a member that the plan does not change, with the settings of its host. etcd reads its certificate at each
+    /// handshake, so this check may also show why a member is unreachable.
+    fn of_next_boot(
+        &self,
+        entry: &MemberSpec,
+        live: &LiveMember,
+        site: &Site,
+        facts: &HostFacts,
+    ) -> Vec<Finding> {
+        let at = DataLocation { host: site.host.clone(), ..DataLocation::default() };
+        let mut entry = MemberSpec {
+            peer_urls: live.peer_urls.clone(),
+            client_urls: live.client_urls.clone(),
+            ..entry.clone()
+        };
+        entry.host.env.clear();
+        let job = &Job {
+            live: Some(live.clone()),
+            entry: Some(entry),
+            cluster: Some(self.plan.base.cluster_id),
+            ..Job::start(live.to_string().into(), at)
+        };
+        let start = Start {
+            occasion: Occasion::AfterBoot,
+            topology: &self.plan.topology,
+            members: &self.plan.base.members,
+            job,
+            facts,
+            values: &facts.settings().unwrap_or_default(),
+            changes: &[],
+            peers: &[],
+            awaits_install: false,
+        };
+        // A peer that is down looks like a fault of the network.
+        let found = obstacles(&start).into_iter().filter(|obstacle| {
+            obstacle.is_certain()
+                && !matches!(obstacle.cause, Cause::Network | Cause::Names | Cause::Unsupported)
+        });
+        found.map(|obstacle| as_warning("W0520", obstacle.finding)).collect()
+    }
+
+    fn of_drift(&self, entry: &MemberSpec, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
+        let name = &entry.name;
+        if let Some(relocation) = facts.relocation.as_ref().filter(|_| !is_started) {
+            return as_warning(code::OTHER_SETTINGS, relocation.refusal(name, &self.plan.base))
+                .into();
+        }
+        let (drift, mut findings) = (Drift::between(entry, &Urls::default(), facts), Vec::new());
+        if !drift.from_file.is_empty() && !is_started && !self.plan.is_refused() {
+            let help = match facts.process {
+                Some(_) => {
+                    "to restart the members that differ, apply the file by itself with `--refresh`"
+                        .to_owned()
+                }
+                None => format!("start the member with the file's settings: `--restart {name}`"),
+            };
+            let message = format!("the settings of {name} differ from the file");
+            findings.push(
+                Finding::warning(code::OTHER_SETTINGS, message).details(drift.lines()).help(help),
+            );
+        }
+        if !drift.pending.is_empty() {
+            let message = format!("the settings of {name} were changed after it started");
+            findings.push(Finding::warning("W0516", message).details(drift.pending));
+        }
+        if facts.settings().is_none() && !entry.host.env.is_empty() && !is_started {
+            let message = format!("the settings of {name} were not compared");
+            findings.push(Finding::warning("W0514", message).detail(
+                "etcdplan found neither stored settings nor a running process for this member",
+            ));
+        }
+        findings
+    }
+}

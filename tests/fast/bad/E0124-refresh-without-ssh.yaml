@@ -1,0 +1,5 @@
+apiVersion: etcdplan/v1
+cluster: { name: prod-eu }
+policy: { refresh: true }
+members:
+  - { name: infra0, peerURLs: [http://10.0.4.11:2380], clientURLs: [http://10.0.4.11:2379] }
