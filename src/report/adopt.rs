@@ -3,6 +3,7 @@
 //! Planning that file gives `No changes.` if the format can express the live cluster. Anything it cannot
 //! express (two members with one name, a member that never started) gets a comment and a warning.
 
+mod host_settings;
 mod hosts;
 mod settings;
 
@@ -19,7 +20,7 @@ use crate::machines::Route;
 use crate::topology::{Connect, SshAccess};
 
 pub(crate) use hosts::Reached;
-use settings::RecordedSettings;
+use settings::HostEnv;
 
 /// Writes a live cluster as a topology file, with the driver `ssh` if the hosts were reached. `name` is the
 /// cluster's display name. `record` is absent if the settings that the members were last given could not be read.
@@ -40,7 +41,7 @@ pub(crate) fn topology_file(
     file.connect(connect, &route.access);
     let unseen = Sites::default();
     let hosts = reached.map_or(&unseen, |reached| reached.hosts);
-    let recorded = record.map(|record| RecordedSettings::new(record, live, hosts));
+    let recorded = record.map(|record| HostEnv::recorded(record, live, hosts));
     let recorded = recorded.and_then(|it| it.map_err(|why| file.warnings.push(why)).ok());
     let (syncs_settings, recorded) = (recorded.is_some(), recorded.unwrap_or_default());
     if let Some(reached) = reached {
@@ -48,8 +49,15 @@ pub(crate) fn topology_file(
     } else {
         file.line("# driver: { kind: ssh }           # default: apply prints a script for each step on a machine");
     }
-    file.shared_host(hosts, &recorded);
-    file.policy(live, syncs_settings);
+    let refreshes =
+        syncs_settings && reached.is_some() && hosts.0.iter().all(|site| site.facts().is_ok());
+    let offered = if refreshes {
+        HostEnv::on_hosts(live, hosts, route, &recorded)
+    } else {
+        HostEnv::default()
+    };
+    file.shared_host(hosts, &recorded, &offered);
+    file.policy(live, syncs_settings, refreshes);
     if let Some(stored) = &route.stored {
         let source =
             format!("no member answers, so the list of members is from {}", stored.source());
@@ -64,7 +72,7 @@ pub(crate) fn topology_file(
         let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
         let settings = &facts.and_then(HostFacts::settings).unwrap_or_default();
         file.member(Unpublished { member, listed: &live.members, settings });
-        file.host(member, route, hosts, &recorded);
+        file.host(member, route, hosts, &recorded, &offered);
     }
     (file.text, file.warnings)
 }
@@ -143,7 +151,7 @@ impl File {
         }
     }
 
-    fn policy(&mut self, live: &Observation, syncs_settings: bool) {
+    fn policy(&mut self, live: &Observation, syncs_settings: bool, refreshes: bool) {
         let is_even = live.standing().voters.is_multiple_of(2);
         if !syncs_settings && !live.serves() {
             self.line("# Without a quorum, policy.syncSettings is left out. To get it, adopt the cluster again later.");
@@ -153,6 +161,9 @@ impl File {
         }
         if syncs_settings {
             self.line("  syncSettings: true              # plans show what you change in host.env");
+        }
+        if refreshes {
+            self.line("  refresh: true                   # plans read the hosts, and correct what has drifted");
         }
         if is_even {
             self.line("  allowEvenVoters: true           # one voter fewer would tolerate as many failures");

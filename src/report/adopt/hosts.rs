@@ -6,7 +6,7 @@ use crate::cluster::observation::LiveMember;
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, Sites, Supervisor, unchecked};
 use crate::machines::Route;
-use crate::report::adopt::{File, RecordedSettings, scalar};
+use crate::report::adopt::{File, HostEnv, scalar};
 use crate::topology::Ssh;
 
 /// How the hosts are reached, and what was seen there.
@@ -30,11 +30,17 @@ impl File {
         }
     }
 
-    pub(super) fn shared_host(&mut self, hosts: &Sites, recorded: &RecordedSettings) {
+    pub(super) fn shared_host(&mut self, hosts: &Sites, recorded: &HostEnv, offered: &HostEnv) {
         let shared = shared_needs(hosts);
         let all = hosts.0.iter().filter_map(|site| site.facts().ok());
         let not_understood = all.into_iter().find_map(|facts| facts.not_understood.as_ref());
-        if !shared.is_empty() || not_understood.is_some() || !recorded.shared.is_empty() {
+        let has_section =
+            !shared.is_empty() || not_understood.is_some() || !recorded.shared.is_empty();
+        if !offered.shared.is_empty() || offered.own.values().any(|own| !own.is_empty()) {
+            self.line("# To manage the hosts' settings here, uncomment them. Then run apply once before you commit the file:");
+            self.line("# it only records them. Without that record, a pull request would restart every member.");
+        }
+        if has_section {
             self.line("host:");
         } else if hosts.0.is_empty() {
             self.line("# host: { dataDir: /var/lib/etcd }");
@@ -52,6 +58,15 @@ impl File {
         for (name, value) in &recorded.shared {
             self.line(&format!("    {name}: {}", scalar(value)));
         }
+        let headings = [(!has_section, "# host:"), (recorded.shared.is_empty(), "#   env:")];
+        for (_, heading) in
+            headings.iter().filter(|(lacks, _)| *lacks && !offered.shared.is_empty())
+        {
+            self.line(heading);
+        }
+        for (name, value) in &offered.shared {
+            self.line(&format!("#     {name}: {}", scalar(value)));
+        }
     }
 
     /// Writes the `host:` part of an entry.
@@ -60,17 +75,22 @@ impl File {
         member: &LiveMember,
         route: &Route,
         hosts: &Sites,
-        recorded: &RecordedSettings,
+        recorded: &HostEnv,
+        offered: &HostEnv,
     ) {
         let facts = hosts.of_member(member.id).map(|site| site.facts());
         let own = &facts.and_then(Result::ok).map(needs).unwrap_or_default() - &shared_needs(hosts);
         let alias = route.aliases.get(&member.id).map(|alias| ("address", alias.as_str()));
-        let env = recorded.own.get(&member.id).into_iter().flatten();
-        let env =
-            flow(env.map(|(name, value)| field((name, value)))).map(|env| format!("env: {env}"));
-        if let Some(fields) = flow(alias.into_iter().chain(own).map(field).chain(env)) {
-            self.line(&format!("    host: {fields}"));
-        }
+        let [recorded, offered] = [recorded, offered].map(|env| {
+            Vec::from_iter(
+                env.own
+                    .get(&member.id)
+                    .into_iter()
+                    .flatten()
+                    .map(|(name, value)| field((name, value))),
+            )
+        });
+        self.own_host(alias.into_iter().chain(own).map(field).collect(), recorded, offered);
         match facts {
             Some(Ok(facts)) => {
                 if let Some(server) = &facts.api_server {
@@ -83,6 +103,28 @@ impl File {
             }
             Some(Err(why)) => self.warnings.push(unchecked(why)),
             None => {}
+        }
+    }
+
+    /// One line, unless the `offered` settings must be a comment among other fields.
+    fn own_host(&mut self, mut fields: Vec<String>, recorded: Vec<String>, offered: Vec<String>) {
+        let env =
+            |settings: Vec<String>| flow(settings.into_iter()).map(|env| format!("env: {env}"));
+        if offered.is_empty() || (fields.is_empty() && recorded.is_empty()) {
+            let sign = if offered.is_empty() { "" } else { "# " };
+            fields.extend(env([recorded, offered].concat()));
+            return flow(fields.into_iter())
+                .into_iter()
+                .for_each(|it| self.line(&format!("    {sign}host: {it}")));
+        }
+        self.line("    host:");
+        let heading = if recorded.is_empty() { "# env:" } else { "env:" };
+        let settings = recorded
+            .iter()
+            .map(|it| format!("  {it}"))
+            .chain(offered.iter().map(|it| format!("#   {it}")));
+        for line in fields.into_iter().chain([heading.to_owned()]).chain(settings) {
+            self.line(&format!("      {line}"));
         }
     }
 }

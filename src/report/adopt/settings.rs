@@ -12,19 +12,30 @@ use crate::evidence::hosts::{HostFacts, Sites};
 use crate::evidence::secret_values::{WITHHELD, is_secret};
 use crate::topology::identity;
 
-type Variables = BTreeSet<(String, String)>;
+pub(super) type Variables = BTreeSet<(String, String)>;
 
-/// The settings that an earlier apply has recorded. A file that lacks them would remove them.
+/// `host.env` for all members, and for each of them.
 #[derive(Default)]
-pub(super) struct RecordedSettings {
+pub(super) struct HostEnv {
     pub shared: Variables,
     pub own: BTreeMap<MemberId, Variables>,
 }
 
-impl RecordedSettings {
+impl HostEnv {
+    /// What all members have is shared.
+    pub(super) fn new(mut own: BTreeMap<MemberId, Variables>) -> Self {
+        let shared = own.values().cloned().reduce(|all, next| &all & &next).unwrap_or_default();
+        for variables in own.values_mut() {
+            *variables = &*variables - &shared;
+        }
+        Self { shared, own }
+    }
+
+    /// The settings that an earlier apply has recorded. A file that lacks them would remove them.
+    ///
     /// The file cannot repeat a secret or an unknown value. Others can write the record, so only the variables of etcd
     /// and of Go are copied from it.
-    pub(super) fn new(
+    pub(super) fn recorded(
         record: &GivenSettings,
         live: &Observation,
         hosts: &Sites,
@@ -48,11 +59,7 @@ impl RecordedSettings {
                 variables.insert((name.to_owned(), value.clone()));
             }
         }
-        let shared = own.values().cloned().reduce(|all, next| &all & &next).unwrap_or_default();
-        for variables in own.values_mut() {
-            *variables = &*variables - &shared;
-        }
-        Ok(Self { shared, own })
+        Ok(Self::new(own))
     }
 }
 

@@ -1,0 +1,74 @@
+//! The settings that `adopt` has found on the hosts. It offers them as a comment, for those who want them in the file.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::hosts::{HostFacts, Sites};
+use crate::evidence::secret_values::{OTHER, WITHHELD};
+use crate::machines::Route;
+use crate::report::adopt::settings::{HostEnv, Variables};
+use crate::topology::identity;
+
+impl HostEnv {
+    /// What the hosts have besides the `recorded` settings. A plan finds nothing to change in these.
+    pub(super) fn on_hosts(
+        live: &Observation,
+        hosts: &Sites,
+        route: &Route,
+        recorded: &Self,
+    ) -> Self {
+        let of_member = |member: &LiveMember| {
+            let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+            let mut variables = facts.map(in_effect).unwrap_or_default();
+            let known =
+                recorded.shared.iter().chain(recorded.own.get(&member.id).into_iter().flatten());
+            variables.retain(|(name, _)| known.clone().all(|(other, _)| other != name));
+            variables
+        };
+        let mut found = Self::new(live.members.iter().map(|it| (it.id, of_member(it))).collect());
+        // Paths and URLs often differ only by the member's name or address.
+        let general = live.members.iter().map(|member| {
+            let own = found.own.get(&member.id).into_iter().flatten();
+            (
+                member.id,
+                own.map(|(name, value)| (name.clone(), generalized(value, member, route)))
+                    .collect(),
+            )
+        });
+        let shared = Self::new(general.collect::<BTreeMap<_, _>>()).shared;
+        for own in found.own.values_mut() {
+            own.retain(|(name, _)| shared.iter().all(|(other, _)| other != name));
+        }
+        found.shared.extend(shared);
+        found
+    }
+}
+
+/// The settings of etcd that a member runs with, and keeps at its next start.
+fn in_effect(facts: &HostFacts) -> Variables {
+    let next = facts.settings().unwrap_or_default();
+    let kept = facts.running().into_iter().flatten().filter(|(key, value)| {
+        key.is_known()
+            && identity(key.as_str()).is_none()
+            && !["", WITHHELD, OTHER].contains(&value.as_str())
+            && !value.contains("${")
+            && key.is_same(next.get(*key).map(String::as_str), Some(value))
+    });
+    kept.map(|(key, value)| (key.to_string(), value.clone())).collect()
+}
+
+/// A value with `${name}` and `${address}` in the place of the member's own.
+fn generalized(value: &str, member: &LiveMember, route: &Route) -> String {
+    let with_name = |text: &str| {
+        member
+            .name
+            .as_ref()
+            .map_or_else(|| text.to_owned(), |name| text.replace(&**name, "${name}"))
+    };
+    let address = member.peer_urls.first_host();
+    if route.aliases.contains_key(&member.id) || address.parse::<Ipv4Addr>().is_err() {
+        return with_name(value);
+    }
+    value.split(address).map(with_name).collect::<Vec<_>>().join("${address}")
+}
