@@ -22,6 +22,8 @@ const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
 const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
 /// One of this many lives has a growing database, more edits of the settings, and a second operator.
 const BUSY: u64 = 3;
+/// One of this many lives has `policy.refresh`, and hosts that drift.
+const DRIFTING: u64 = 13;
 const HEARTBEATS: &[Option<u64>] = &[None, Some(150), Some(200)];
 
 /// What the operator sets out to do with one command.
@@ -98,19 +100,25 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let quotas = if seed >= REAL_SEEDS && seed % 5 == 1 { LARGE_QUOTAS } else { SMALL_QUOTAS };
     let is_busy = seed >= REAL_SEEDS && (seed / 4).is_multiple_of(BUSY);
     let quota = if is_busy { pick(&mut rng, quotas) } else { quotas[0] };
-    let file = File { members, minor: rng.u16(MINORS), quota, heartbeat: None };
+    let drifts = seed >= REAL_SEEDS && seed.is_multiple_of(DRIFTING);
+    let file = File { members, minor: rng.u16(MINORS), quota, heartbeat: drifts.then_some(150) };
     let install = pick(&mut rng, &[None, Some(HookKind::Install), Some(HookKind::Package)]);
     let site = Site {
         stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
         has_idle_clients: false,
         joins_stall: seed >= REAL_SEEDS && seed % 5 == 3,
         is_kubernetes: seed >= REAL_SEEDS && seed % 7 == 2,
-        driver: pick(&mut rng, &[Driver::Process, Driver::Exec]),
+        driver: if drifts {
+            Driver::Exec
+        } else {
+            pick(&mut rng, &[Driver::Process, Driver::Exec])
+        },
         hooks: install.into_iter().chain(rng.bool().then_some(HookKind::Drain)).collect(),
         policies: Policy::iter()
             .filter(|policy| match policy {
                 // It draws no number, so that the other seeds keep their stories.
                 Policy::SyncSettings => seed % 4 == 2,
+                Policy::Refresh => drifts,
                 _ => rng.u8(..4) == 0,
             })
             .collect(),
@@ -119,10 +127,12 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     // than if all lives were alike.
     let mut errands: Vec<_> = Errand::iter().filter(|_| rng.u8(..3) == 0).collect();
     errands.push(Errand::Again);
+    // The world does not stream data as `ssh` does.
+    errands.retain(|errand| !(drifts && *errand == Errand::Move));
     let mut operator = Operator {
         bad_luck: pick(&mut rng, &[10, 30, 60]),
         // It draws no number either.
-        reboots: site.driver == Driver::Exec && seed >= REAL_SEEDS && seed % 4 >= 2,
+        reboots: site.driver == Driver::Exec && !drifts && seed >= REAL_SEEDS && seed % 4 >= 2,
         has_defects: seed >= REAL_SEEDS && seed % 7 >= 5,
         is_busy,
         earlier_minor: file.minor,
@@ -167,6 +177,14 @@ impl Operator {
         if self.chance(self.bad_luck / 2) {
             let fault = self.fault();
             self.story.lines.push(Line::Fault(fault));
+        }
+        if self.story.site.refreshes() && self.chance(50) {
+            let place = self.rng.usize(..self.file.members.len());
+            let host = self.file.members[place].host;
+            self.cause(FaultKind::Drift, host);
+            if self.chance(40) {
+                self.cause(FaultKind::Reboot, host);
+            }
         }
         let before = self.file.clone();
         let mut command = self.prepare(errand);
@@ -311,6 +329,7 @@ impl Operator {
         let kinds: Vec<_> = FaultKind::iter()
             .filter(|kind| DEFECTS.contains(kind) == is_defect)
             .filter(|kind| self.is_busy || *kind != FaultKind::Grow)
+            .filter(|kind| self.story.site.refreshes() || *kind != FaultKind::Drift)
             .collect();
         let kind = match pick(&mut self.rng, &kinds) {
             FaultKind::Vanish if self.chance(60) => FaultKind::Reboot,

@@ -38,6 +38,8 @@ pub enum Law {
     ThePlanIsTheWholeTruth,
     DoneMeansSeen,
     LookingDoesNoHarm,
+    /// If the file and the hosts differ, a plan says so, and the plan after its apply is empty.
+    TheFileConverges,
 }
 
 /// A broken law. The text names no member, so that a shorter story can be seen to break it in the same way.

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use etcdplan::internal::Document;
+use etcdplan::topology::Topology;
 use etcdplan::url::Url;
 use tokio::sync::watch;
 
@@ -33,6 +34,8 @@ pub struct State {
     pub site: Site,
     /// The plan that was shown.
     pub shown: Option<Rc<Document>>,
+    /// The file that is planned, if its driver probes the hosts.
+    pub probed_file: Option<Rc<Topology>>,
     /// Where the members answered in the last observation.
     pub endpoints: BTreeSet<Url>,
     /// When this command took the lock, and when it last renewed it.
@@ -56,6 +59,7 @@ impl Scene {
             judge,
             site: site.clone(),
             shown: None,
+            probed_file: None,
             endpoints: BTreeSet::new(),
             lease: None,
             interrupts: watch::Sender::new(0),

@@ -73,6 +73,8 @@ pub enum Policy {
     WipeRemoved,
     RemoveFailedJoins,
     SyncSettings,
+    /// The file has the `ssh` driver. The hosts behave as with the life's own driver, and show their facts.
+    Refresh,
 }
 
 /// What the topology file asks for.
@@ -152,6 +154,7 @@ pub enum Switch {
     /// With the newest backup.
     Backup,
     ForeignBackup,
+    NoRefresh,
 }
 
 /// `! kill after install 2`: what goes wrong at the second call of the hook `install`.
@@ -240,6 +243,8 @@ pub enum FaultKind {
     Unmounted,
     /// A stored variable has a value on which etcd exits.
     BadSetting,
+    /// Somebody edits the stored heartbeat. etcd gets it at its next start.
+    Drift,
 }
 
 /// `delete-data 2`: what somebody does on a host without etcdplan, as guides and forums suggest.
@@ -285,7 +290,11 @@ impl Site {
     }
 
     pub fn syncs_settings(&self) -> bool {
-        self.policies.contains(&Policy::SyncSettings)
+        self.policies.contains(&Policy::SyncSettings) || self.refreshes()
+    }
+
+    pub fn refreshes(&self) -> bool {
+        self.policies.contains(&Policy::Refresh)
     }
 
     pub fn installs(&self) -> bool {

@@ -33,6 +33,8 @@ pub const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 pub const HEARTBEAT: &str = "ETCD_HEARTBEAT_INTERVAL";
 const DEFAULT_QUOTA: u64 = 2 << 30;
 const DEFAULT_HEARTBEAT: u64 = 100;
+/// No file has this value, so it shows that somebody has edited a host.
+pub const DRIFTED_HEARTBEAT: u64 = 133;
 
 /// How long a host is off during a reboot that etcdplan has requested.
 const BOOT: Duration = Duration::from_secs(4);
@@ -97,6 +99,8 @@ pub struct Host {
     pub defects: BTreeMap<FaultKind, u32>,
     pub starts_at_boot: bool,
     pub stored: Option<Settings>,
+    /// The quota that `ssh` gives a new member here, if the file has none: the host's own, or a peer's.
+    pub inherited_quota: Option<u64>,
     pub process: Option<Process>,
     /// Why its last start has failed.
     pub last_words: Option<&'static str>,
@@ -272,6 +276,9 @@ impl World {
             FaultKind::OddFlag => {
                 let runs = host.process.as_ref().map(|process| process.minor);
                 host.only_minor = runs.filter(|minor| *minor == host.installed).or(host.only_minor);
+            }
+            FaultKind::Drift => {
+                host.stored.iter_mut().for_each(|it| it.heartbeat = DRIFTED_HEARTBEAT)
             }
             FaultKind::NoHash => host.gives_no_hash = true,
             FaultKind::FullDisk

@@ -8,7 +8,7 @@ use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Accident, Blow, Site};
 use crate::world::driver::{settings, starts};
-use crate::world::{HEARTBEAT, Host, QUOTA, World, host_number, in_effect};
+use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, Host, QUOTA, World, host_number, in_effect};
 
 impl Judge {
     pub fn check_settings(&mut self, plan: &Document, output: &Output, world: &World, site: &Site) {
@@ -30,12 +30,18 @@ impl Judge {
         let pairs = members(world).flat_map(|member| records.iter().map(move |it| (member, it)));
         for ((member, host), (setting, record)) in pairs {
             let Some(process) = &host.process else { continue };
+            // No record can know of an edit on a host. `operator/convergence.rs` judges those.
+            if process.settings.get(setting) == DRIFTED_HEARTBEAT {
+                continue;
+            }
             let wanted = plan.topology.host.env.get(*setting);
             let (has, recorded) = (process.settings.get(setting), record.get(&member.id).copied());
             // A setting that was never recorded is not etcdplan's to remove.
             let is_as_wanted =
                 has == in_effect(setting, wanted) || (wanted.is_none() && recorded.is_none());
-            let is_named = output.mentions(&format!("{} is down", process.settings.name));
+            let name = &process.settings.name;
+            let is_named = output.mentions(&format!("{name} is down"))
+                || (site.refreshes() && output.mentions(&format!("the settings of {name} differ")));
             let has_booted =
                 self.unrecorded.get(&member.id) == Some(&Exemption::BootedBeforeItsStart);
             let holds = !is_done

@@ -80,6 +80,7 @@ pub(super) fn named_remains(flags: &Flags, world: &World) -> Result<RecoveryEvid
 
 pub(super) fn load(file: &File, site: &Site) -> Topology {
     let driver = match site.driver {
+        _ if site.refreshes() => return load_over_ssh(file, site),
         Driver::Process => "{ kind: process }",
         Driver::Exec => {
             "{ kind: exec, exec: { start: [o], stop: [o], restart: [o], moveData: [o], wipe: [o], check: [o], putAside: [o], restore: [o] } }"

@@ -137,6 +137,7 @@ impl Cluster {
             FaultKind::OddFlag => self.hosts.add_odd_flag(host),
             FaultKind::NoHash
             | FaultKind::Grow
+            | FaultKind::Drift
             | FaultKind::FullDisk
             | FaultKind::ReadOnly
             | FaultKind::Unmounted

@@ -23,7 +23,7 @@ use etcdplan::url::Urls;
 
 use crate::laws::{Effect, warns_of_lost_writes};
 use crate::scene::{Failed, Scene, State};
-use crate::story::{Driver, HookKind, release};
+use crate::story::{Driver, HookKind, Site, release};
 use crate::world::api_servers::Pod;
 use crate::world::{
     Data, HEARTBEAT, Host, NETWORK, Power, QUOTA, Replica, SECOND, Settings, Wal, World,
@@ -100,6 +100,20 @@ impl World {
                 is_downgrading: replica.downgrade.is_some(),
             },
         }))
+    }
+
+    fn inherit_quota(&mut self, job: &Job, site: &Site) {
+        if !site.refreshes() {
+            return;
+        }
+        let of_peers = self
+            .hosts
+            .values()
+            .filter_map(|host| Some(host.process.as_ref()?.settings.quota))
+            .max();
+        let host = self.host(host_number(&job.place().host));
+        let own = host.stored.as_ref().map(|stored| stored.quota);
+        host.inherited_quota = own.filter(|quota| *quota != in_effect(QUOTA, None)).or(of_peers);
     }
 
     /// Stops and disables etcd, unless the host has the data of another member.
@@ -292,6 +306,9 @@ pub fn settings(job: &Job, host: &Host, driver: Driver) -> Settings {
     let listed = all["ETCD_INITIAL_CLUSTER"].split(',').filter_map(|member| member.split_once('='));
     let number = |setting| match (all.get(setting), &host.stored) {
         (None, Some(stored)) if driver == Driver::Exec && !job.is_new() => stored.get(setting),
+        (None, _) if setting == QUOTA && job.is_new() => {
+            host.inherited_quota.unwrap_or(in_effect(QUOTA, None))
+        }
         (given, _) => in_effect(setting, given),
     };
     Settings {
@@ -504,6 +521,7 @@ impl HostOperations for Machines {
     async fn perform(&self, job: &Job, live: &Observation, _: &mut Say<'_>) -> Result<(), Finding> {
         check_before_start(job, async { self.inspected(job) }).await?;
         check_owner(job, async { self.inspected(job) }).await?;
+        self.0.with(|state| state.world.inherit_quota(job, &state.site));
         let done = self.0.effect(Effect::Job(job), PATIENCE, |state| state.work(job, live)).await;
         done.unwrap_or_else(|Failed| Err(failed("the program has failed")))?;
         if matches!(job.task, HostTask::Stop { .. }) && self.0.with(|state| state.site.stops_slowly)

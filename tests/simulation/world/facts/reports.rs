@@ -9,7 +9,9 @@ use etcdplan::topology::{MemberSpec, Topology};
 use serde_json::{Value, json};
 
 use super::{SETTINGS, setting};
-use crate::world::{Data, Host, NETWORK, Power, QUOTA, Settings, Wal, World, host_number};
+use crate::world::{
+    Data, HEARTBEAT, Host, NETWORK, Power, QUOTA, Settings, Wal, World, host_number, in_effect,
+};
 
 impl World {
     pub fn host_evidence(
@@ -130,7 +132,7 @@ impl Host {
 }
 
 fn variables(settings: &Settings) -> BTreeMap<&'static str, String> {
-    let Settings { name, peer_urls, client_urls, quota, initial_cluster, token, .. } = settings;
+    let Settings { name, peer_urls, client_urls, initial_cluster, token, .. } = settings;
     let listed: Vec<_> =
         initial_cluster.iter().map(|(name, urls)| format!("{name}={urls}")).collect();
     let mut all = BTreeMap::from([
@@ -141,8 +143,10 @@ fn variables(settings: &Settings) -> BTreeMap<&'static str, String> {
         ("ETCD_LISTEN_CLIENT_URLS", client_urls.to_string()),
         ("ETCD_INITIAL_CLUSTER", listed.join(",")),
         ("ETCD_INITIAL_CLUSTER_STATE", if token.is_some() { "new" } else { "existing" }.to_owned()),
-        (QUOTA, quota.to_string()),
     ]);
+    let numbers =
+        [QUOTA, HEARTBEAT].into_iter().filter(|name| settings.get(name) != in_effect(name, None));
+    all.extend(numbers.map(|name| (name, settings.get(name).to_string())));
     all.extend(settings.forces_new_cluster.then(|| ("ETCD_FORCE_NEW_CLUSTER", "true".to_owned())));
     let tls = [
         ("ETCD_CERT_FILE", "/etc/etcd/server.crt"),

@@ -1,0 +1,98 @@
+//! With `policy.refresh`, "No changes." is true, an apply makes it true, and drift blocks no other change.
+
+use etcdplan::internal::{Document, Exit, Purpose, StepKind};
+
+use crate::laws::{Law, members};
+use crate::operator::{Life, Output};
+use crate::scene::Scene;
+use crate::story::{Command, Flags, Mishap, Switch};
+use crate::world::{HEARTBEAT, QUOTA, in_effect};
+
+impl Life {
+    /// `applied` is the plan that `command` has shown.
+    pub(super) fn check_convergence(
+        &mut self,
+        command: &Command,
+        mishap: Option<Mishap>,
+        applied: &Document,
+        output: &Output,
+    ) {
+        if !self.site.refreshes() || !self.world.takes_writes() {
+            return;
+        }
+        let by_hosts = Flags::default();
+        let by_record = by_hosts.clone().with(Switch::NoRefresh);
+        let Some((next, by_record)) = self.plan_aside(&by_hosts).zip(self.plan_aside(&by_record))
+        else {
+            return;
+        };
+        let is_empty = next.applyable && next.steps.is_empty();
+        self.require(
+            !is_empty || self.hosts_match_file(),
+            "no changes, but a host has other settings",
+        );
+
+        let is_change = matches!(command, Command::Apply(_))
+            && !output.is_upkeep
+            && applied.purpose() == Purpose::Change;
+        let is_complete = output.exit == Some(Exit::Done) && output.is_complete && mishap.is_none();
+        // The warnings for drift that waits, a plan that is only continued, and a member that misses its upgrade.
+        let announces_more = ["W0510", "W0515", "W0421", "W0427"]
+            .iter()
+            .any(|code| output.findings.iter().any(|it| it.code == *code));
+        let all_run = members(&self.world).count() == self.file.members.len()
+            && members(&self.world).all(|(_, host)| host.process.is_some());
+        if is_change && is_complete && all_run && !announces_more {
+            self.require(is_empty, "the plan after an apply is not empty");
+        }
+
+        let changes_members = by_record.steps.iter().any(|step| {
+            matches!(StepKind::of(&step.action), StepKind::AddLearner | StepKind::Remove)
+        });
+        self.require(
+            next.applyable || !by_record.applyable || !changes_members,
+            "a refresh blocks a change of members",
+        );
+        if next.applyable && by_record.applyable && self.hosts_match_record() {
+            self.require(
+                next.change_id() == by_record.change_id(),
+                "the hosts agree with the record, but the ids differ",
+            );
+        }
+    }
+
+    fn require(&mut self, holds: bool, how: &str) {
+        self.judge.require(holds, Law::TheFileConverges, how);
+    }
+
+    /// What `apply` would show now.
+    fn plan_aside(&self, flags: &Flags) -> Option<Document> {
+        let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
+        Some(scene.play(Box::pin(self.plan(flags, true, &scene)))?.ok()?.0)
+    }
+
+    /// Whether each running member has the settings that the file names, now and at its next start.
+    fn hosts_match_file(&self) -> bool {
+        let env = &self.topology.host.env;
+        let running = members(&self.world)
+            .filter_map(|(_, host)| host.process.as_ref().zip(host.stored.as_ref()));
+        running.flat_map(|(process, stored)| [&process.settings, stored]).all(|settings| {
+            env.iter().all(|(name, value)| settings.get(name) == in_effect(name, Some(value)))
+        })
+    }
+
+    fn hosts_match_record(&self) -> bool {
+        members(&self.world).all(|(member, host)| {
+            let Some((process, stored)) = host.process.as_ref().zip(host.stored.as_ref()) else {
+                return false;
+            };
+            process.settings.client_urls == stored.client_urls
+                && [QUOTA, HEARTBEAT].into_iter().all(|name| {
+                    let recorded = self.world.recorded(name).get(&member.id).copied();
+                    [&process.settings, stored]
+                        .iter()
+                        .all(|settings| Some(settings.get(name)) == recorded)
+                })
+        })
+    }
+}
