@@ -19,6 +19,7 @@ mod certificates;
 mod claims;
 mod container_refusals;
 mod containers;
+mod convergence;
 mod copies;
 mod cuts;
 mod downgrades;
@@ -263,6 +264,12 @@ const STORIES: &[Story] = &[
         run: refusals::run,
         by_default: &[],
         by_name: &[RPM, HARD_WAY, CONFIG_FILE, STATIC_PODS],
+    },
+    Story {
+        name: "convergence",
+        run: convergence::run,
+        by_default: &[DEBIAN],
+        by_name: &[KUBESPRAY, STATIC_PODS],
     },
     Story {
         name: "settings",

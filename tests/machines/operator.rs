@@ -42,16 +42,23 @@ pub(crate) fn adopt() {
 
 /// The same with another configuration of ssh.
 pub(crate) fn adopt_with(ssh_config: &Path) {
+    // The files of earlier releases lack the policies. `convergence` and the stories through a jump host have them.
+    let mut file = adopt_with_policies(ssh_config);
+    assert!(file.contains("syncSettings: true"), "{file}");
+    for policy in ["syncSettings", "refresh"] {
+        file = file.replace(&format!("{policy}: true"), &format!("{policy}: false"));
+    }
+    fs::write(desk().join(TOPOLOGY), file).unwrap();
+}
+
+/// Returns the file, as `adopt` has written it.
+pub(crate) fn adopt_with_policies(ssh_config: &Path) -> String {
     install();
     let line = format!("adopt --hosts --name bed -o {TOPOLOGY} --endpoints {}", endpoint(1));
     let mut command = command(&line);
     with_certificates(command.arg("--ssh-config").arg(ssh_config));
     Run::spawn(&line, command).finish().expect(0);
-    // The files of earlier releases lack the policy. `settings` and the stories through a jump host have it.
-    let file = fs::read_to_string(desk().join(TOPOLOGY)).unwrap();
-    assert!(file.contains("syncSettings: true"), "{file}");
-    fs::write(desk().join(TOPOLOGY), file.replace("syncSettings: true", "syncSettings: false"))
-        .unwrap();
+    fs::read_to_string(desk().join(TOPOLOGY)).unwrap()
 }
 
 /// Puts the operator on a network that reaches only h5, without a topology file.
