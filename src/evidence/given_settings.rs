@@ -6,10 +6,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json;
-use crate::base::url::Urls;
+use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::config::{Key, Values};
-use crate::evidence::hosts::{listeners_of, variables};
+use crate::evidence::hosts::{covers, listeners_of, variables};
 use crate::evidence::secret_values;
 use crate::topology::{MemberSpec, identity};
 
@@ -78,10 +78,17 @@ impl GivenSettings {
         }
     }
 
-    /// The listeners that the file has listed for a member, and lists no longer. A start closes them.
+    /// The listeners that the file has listed for a member, and lists no longer. A start closes them. A host may serve one
+    /// through a wildcard, which is closed too, unless it also serves a listener that stays.
     pub(crate) fn closed_listeners(&self, id: MemberId, entry: &MemberSpec) -> Urls {
-        let sides = listeners_of(entry).map(|(key, _)| self.dropped(Some(id), &key, entry));
-        sides.iter().flatten().cloned().collect()
+        let sides = listeners_of(entry);
+        let dropped = sides.iter().flat_map(|(key, _)| self.dropped(Some(id), key, entry).to_vec());
+        let is_needed = |wildcard: &Url| sides.iter().flat_map(|(_, listed)| *listed).any(|url| covers(wildcard, url));
+        let with_wildcards = |url: Url| {
+            let wildcards = ["0.0.0.0", "::"].map(|all| url.on_host(all));
+            [url].into_iter().chain(wildcards.into_iter().filter(|it| !is_needed(it)))
+        };
+        dropped.flat_map(with_wildcards).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     fn dropped(&self, id: Option<MemberId>, key: &Key, entry: &MemberSpec) -> Urls {
@@ -92,13 +99,17 @@ impl GivenSettings {
         recorded.iter().filter(|url| !is_listed(url)).cloned().collect()
     }
 
-    /// An interrupted start has made the listeners unknown. The `earlier` record still shows those to close.
-    pub(crate) fn recall_listeners(&mut self, id: MemberId, entry: &MemberSpec, earlier: &Self) {
+    /// An interrupted start has made the listeners unknown. The member may have those from `before` that apply, and those
+    /// that it has `written`, so a start must close whichever of them the file lacks.
+    pub(crate) fn recall_listeners(&mut self, id: MemberId, entry: &MemberSpec, before: &Self, written: &Self) {
         for (key, _) in listeners_of(entry) {
+            let [old, new] = [before, written].map(|it| it.dropped(Some(id), &key, entry));
             if let Some(unknown @ None) = self.0.get_mut(&id).and_then(|own| own.get_mut(&key))
-                && !earlier.dropped(Some(id), &key, entry).is_empty()
+                && old.len() + new.len() > 0
             {
-                *unknown = earlier.0.get(&id).and_then(|own| own.get(&key)?.clone());
+                let earlier = before.0.get(&id).and_then(|own| own.get(&key)?.clone());
+                let added = new.iter().filter(|url| !old.contains(url)).map(ToString::to_string);
+                *unknown = Some(Vec::from_iter(earlier.into_iter().chain(added)).join(","));
             }
         }
     }

@@ -54,6 +54,9 @@ pub struct Intent {
     /// With `policy.syncSettings`: the recorded settings then.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) settings: GivenSettings,
+    /// The listeners that the plan writes. The record has none of them until a start has succeeded.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) listeners: GivenSettings,
     /// The members whose recorded settings the plan changes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) with_new_settings: BTreeSet<MemberId>,

@@ -201,6 +201,7 @@ impl Document {
             hashed: BTreeSet::new(),
             converted: BTreeSet::new(),
             settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),
+            listeners: self.new_listeners(),
             with_new_settings: changing.filter_map(|step| step.member_id).collect(),
             scopes: Vec::new(),
             reboots: self.due_reboots(),

@@ -120,6 +120,7 @@ const INSTALLATION: &[Check] = &[
     (Cause::Certificates, certificates::are_mounted),
     (Cause::Address, network::can_listen),
     (Cause::Address, network::listens_no_wider),
+    (Cause::Address, network::closes_listeners),
     (Cause::Address, network::serves_kubelet_probes),
 ];
 

@@ -278,6 +278,16 @@ fn client_listener(_: &Layout) {
     converges("", &["12379"]);
     assert!(!listens(2, 12379));
     assert_eq!(running(2, "listen-client-urls").unwrap(), unlisted);
+
+    // An apply writes a listener and fails, and the whole edit is reverted.
+    let file = operator::topology();
+    set(2, "listenClientURLs", vec![endpoint(2), format!("http://{}:22379", address(2))]);
+    edit_member(2, |member| member["host"]["env"]["ETCD_AUTH_TOKEN"] = "bogus".into());
+    apply("", 5);
+    edit(|topology| *topology = file);
+    apply("", 0);
+    assert!(!listens(2, 22379));
+    assert_converged();
 }
 
 fn peer_listener(_: &Layout) {

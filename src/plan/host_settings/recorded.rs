@@ -17,7 +17,7 @@ use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::{Mode, SettingsSync};
 use crate::plan::request::{Request, Task};
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{MemberSpec, Topology, identity};
 
 /// What each member was last given, if the file compares that.
 pub(crate) fn record(
@@ -34,7 +34,7 @@ pub(crate) fn record(
         seen.evidence.intent.as_ref().zip(pair(topology, &seen.live).ok())
     {
         for (entry, live) in pairing.kept {
-            given.recall_listeners(live.id, entry, &intent.settings);
+            given.recall_listeners(live.id, entry, &intent.settings, &intent.listeners);
         }
     }
     Some(given)
@@ -110,7 +110,7 @@ fn compare(
         }
         // The new settings of an unfinished apply may be why a member is down.
         let was_restarted =
-            seen.evidence.intent.is_some() && base.given.has_unfinished_start(live.id);
+            seen.evidence.intent.is_some() && seen.evidence.settings.has_unfinished_start(live.id);
         if differs(&base.given) && !is_left_to_host && (live.health.may_run() || was_restarted) {
             restarts.insert(entry.name.clone());
         }
@@ -219,6 +219,19 @@ impl Document {
             }
         }
         Some(entry)
+    }
+
+    /// The listeners that the steps change, with their new values.
+    pub(crate) fn new_listeners(&self) -> GivenSettings {
+        let mut all = GivenSettings::default();
+        for step in &self.steps {
+            for ChangedSetting { key, to, .. } in self.changed_settings(step) {
+                if let Some(id) = step.member_id.filter(|_| identity(key.as_str()).is_some()) {
+                    all.0.entry(id).or_default().insert(key, Some(to));
+                }
+            }
+        }
+        all
     }
 
     /// The listeners that a step closes.

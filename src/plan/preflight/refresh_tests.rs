@@ -119,10 +119,15 @@ fn a_dropped_listener_is_closed_also_after_an_interruption_or_in_a_successor() {
     bed.requests.replace = ["m3".into()].into();
     assert_eq!(written(bed.refreshed(&record)), ["https://10.0.0.3:2379,https://127.0.0.1:2379"]);
 
+    // An apply that was killed has written another list, and the file has dropped that too.
     let mut begun = record.clone();
     begun.begin_start(id, &entry);
-    begun.recall_listeners(id, &entry, &record);
-    assert_eq!(*begun.closed_listeners(id, &entry), [Url::observed("http://10.0.0.3:12379")]);
+    let other = serde_json::from_value(json!({ "3": { KEY: "http://10.0.0.3:22379" } })).unwrap();
+    begun.recall_listeners(id, &entry, &record, &other);
+    let closed = begun.closed_listeners(id, &entry);
+    for url in ["http://10.0.0.3:12379", "http://10.0.0.3:22379", "http://0.0.0.0:12379", "http://[::]:12379"] {
+        assert!(closed.contains(&Url::observed(url)), "{closed}");
+    }
     begun.confirm(id, &entry);
     assert!(begun.changes(Some(id), &entry).is_empty());
 }

@@ -6,7 +6,7 @@ use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls, canonical_host};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
-use crate::evidence::hosts::{DataState, Listener, Reach, Supervisor, covers};
+use crate::evidence::hosts::{DataState, Listener, Reach, Supervisor, covers, listeners_of};
 use crate::plan::host_names::listens_everywhere;
 use crate::plan::host_settings::{LISTENERS, urls};
 use crate::plan::start_obstacles::{Occasion, Start};
@@ -78,6 +78,18 @@ pub(super) fn is_reachable_in_container(start: &Start<'_>) -> Vec<Finding> {
         .filter(is_closed)
         .map(|url| start.refusal(format!("the container does not publish the port of `{url}`")));
     unbound.chain(closed).collect()
+}
+
+/// The file has dropped a listener, but the host serves it through a wildcard that another listener needs.
+pub(super) fn closes_listeners(start: &Start<'_>) -> Vec<Finding> {
+    let all: Vec<_> = LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
+    let is_listed = |url: &Url| start.job.entry.iter().flat_map(listeners_of).any(|(_, it)| it.contains(url));
+    let still_open = start.job.closes.iter().filter_map(|closed| {
+        let wildcard = all.iter().find(|url| covers(url, closed) && !is_listed(url))?;
+        let problem = format!("`{closed}` stays open, because the host's settings have `{wildcard}`");
+        Some(start.warning("W0551", problem).detail("the file has never listed that URL, so it is kept"))
+    });
+    still_open.collect()
 }
 
 /// Warns if a member would begin to listen on all addresses only because its host name gives none.
