@@ -68,15 +68,7 @@ impl Plan {
 impl Document {
     /// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
     pub(crate) fn relocated_by(&self, step: &Step) -> Option<&HostFacts> {
-        let (sites, Op::Wipe { .. }) = (self.sites()?, step.op()) else { return None };
-        let entry = self
-            .changes
-            .iter()
-            .find(|change| change.member == step.action.member)?
-            .entry
-            .as_ref()?;
-        let facts = sites.of_entry(entry)?.facts().ok()?;
-        let is_its = facts.data.owner.is_some_and(|owner| Some(owner.member) == step.member_id);
-        (is_its && facts.keeps_old_data()).then_some(facts)
+        let site = self.sites()?.of_member(step.member_id?).filter(|_| matches!(step.op(), Op::Wipe { .. }))?;
+        site.facts().ok().filter(|facts| facts.keeps_old_data())
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
+use crate::evidence::hosts::Owner;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
@@ -133,7 +134,8 @@ impl<'p> Effects<'p> {
             }
             Op::Wipe { .. } => {
                 let data = &self.plan.relocated_by(step)?.data;
-                let kept = code(format!("{}/member.{}", data.path, data.owner?.removed_suffix()));
+                let owner = Owner { member: step.member_id?, cluster: self.plan.base.cluster_id };
+                let kept = code(format!("{}/member.{}", data.path, owner.removed_suffix()));
                 Some(Effect::new("keeps the old data", format!("keeps it in {kept}")))
             }
             _ => None,

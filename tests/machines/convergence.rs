@@ -386,8 +386,14 @@ fn data_dir(layout: &Layout) {
     bed::run(2, &format!("rm -r {new}/member"));
     plan("", 3).mentions(&["--replace h2"]);
     plan("--replace h2", 0).mentions(&["rename the data of the old h2"]);
-    apply("--replace h2 --until 2", 0);
-    apply("--replace h2", 0);
+    let leads = usize::from(status(2).is_leader);
+    apply(&format!("--replace h2 --until {}", leads + 2), 0);
+    apply(&format!("--replace h2 --until {}", leads + 3), 0);
+    // The old data is renamed by now, and the new directory must still be empty.
+    bed::run(2, &format!("cp -a {old}/member.removed-{id:016x} {new}/member"));
+    apply("", 3).mentions(&["already etcd data"]);
+    bed::run(2, &format!("rm -r {new}/member"));
+    assert!(!apply("", 0).all.contains("delete the data"));
     assert!(has_open(2, &format!("{new}/member/snap/db")));
     bed::run(
         2,

@@ -9,7 +9,7 @@ use crate::base::text::Text;
 use crate::cluster::action::HostTask;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{DataState, HostFacts, SettingChange};
+use crate::evidence::hosts::{DataState, HostFacts, Owner, SettingChange};
 use crate::machines::script::{Host, Script};
 use crate::machines::ssh::SshDriver;
 use crate::machines::ssh::probe::Probed;
@@ -32,10 +32,12 @@ impl SshDriver {
         if matches!(job.op(), Op::MoveData { .. }) {
             return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
         }
-        if let Op::Wipe { at } = job.op()
-            && let Some(facts) = self.gathered.hosts.facts_of(job).filter(|it| it.keeps_old_data())
-            && let Some(owner) = facts.data.owner
+        if let Op::Wipe { at } | Op::PutAside { at, .. } = job.op()
+            && !job.replaces_cluster()
+            && self.gathered.hosts.facts_of(job).is_some_and(HostFacts::keeps_old_data)
+            && let Some((live, cluster)) = job.live.as_ref().zip(job.cluster)
         {
+            let owner = Owner { member: live.id, cluster };
             let task = HostTask::PutAside { at: at.clone(), cluster: owner.cluster };
             let job = &Job { task, ..job.clone() };
             let host = Host::probed(job, &self.probe(job).await?.facts);

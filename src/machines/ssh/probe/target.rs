@@ -2,7 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::cluster::action::DataLocation;
-use crate::cluster::member::MemberId;
+use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{HostFacts, Site};
 use crate::machines::ssh::probe::parse::Directories;
@@ -17,6 +17,8 @@ pub(in crate::machines::ssh) struct Target {
     /// The entry, with its secrets.
     pub entry: Option<MemberSpec>,
     pub member: Option<LiveMember>,
+    /// Whether an unfinished apply has removed that member.
+    pub is_removed: bool,
     /// The members whose data would be this target's.
     pub owners: Vec<MemberId>,
     /// Its unit or its manifest.
@@ -39,6 +41,7 @@ impl Target {
             targets.push(Self {
                 entry: Some(entry.clone()),
                 member: member.cloned(),
+                is_removed: live.standing().has_quorum() && member.is_some_and(|it| it.health == Health::Stopped),
                 owners: live
                     .members
                     .iter()
@@ -83,7 +86,7 @@ impl Target {
         DataLocation { host, data_dir, wal_dir }: DataLocation,
         supervisor: Option<String>,
     ) -> Self {
-        Self { host, entry: None, member: None, owners: Vec::new(), supervisor, data_dir, wal_dir }
+        Self { host, entry: None, member: None, is_removed: false, owners: Vec::new(), supervisor, data_dir, wal_dir }
     }
 
     /// The known directories, with `found` as the fallback for each.
