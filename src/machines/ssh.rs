@@ -36,7 +36,7 @@ use crate::topology::{SshAccess, Topology};
 
 use host_program::Uploads;
 use login::Login;
-use probe::{Gathered, Probed, Target};
+use probe::{Depth, Gathered, Probed, Target};
 use script_runner::SshClient;
 use transfer::DigestCache;
 
@@ -108,7 +108,7 @@ impl SshDriver {
     /// Probes the hosts of all live members and all entries.
     pub(super) async fn host_facts(&self, live: &Observation, given: &GivenSettings) -> Sites {
         let topology = with_removals(self.topology.clone(), live, given);
-        let gathered = probe::gather(&self.client, &topology, live).await;
+        let gathered = probe::gather(&self.client, &topology, live, Depth::Plan).await;
         self.planned.lock().unwrap_or_else(PoisonError::into_inner).insert(gathered).hosts.clone()
     }
 
@@ -123,7 +123,7 @@ impl SshDriver {
         let planned = self.planned.get_mut().unwrap_or_else(PoisonError::into_inner).take();
         self.gathered = match planned.filter(|planned| Some(&planned.hosts) == sites) {
             Some(planned) => planned,
-            None => probe::gather(&self.client, topology, live).await,
+            None => probe::gather(&self.client, topology, live, Depth::Run).await,
         };
         &self.gathered.hosts
     }

@@ -33,8 +33,11 @@ mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use futures_util::future::join_all;
+use tokio::sync::watch;
+use tokio::time::sleep;
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
@@ -68,6 +71,19 @@ pub(super) struct Gathered {
     pub templates: BTreeMap<Name, Template>,
 }
 
+/// How much a probe of all hosts reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Depth {
+    /// It does not wait for the host of a dead member that only leaves.
+    Plan,
+    Run,
+    /// Also how the last start of each member went.
+    LastStarts,
+}
+
+/// How much longer than the other hosts one may take, if no step needs it.
+const GRACE: Duration = Duration::from_secs(1);
+
 /// One member's host, as it is now.
 pub(super) struct Probed<'a> {
     pub facts: HostFacts,
@@ -77,8 +93,13 @@ pub(super) struct Probed<'a> {
 }
 
 /// Probes the hosts of all live members and all entries. `topology` must have its secrets revealed.
-pub(super) async fn gather(ssh: &SshClient, topology: &Topology, live: &Observation) -> Gathered {
-    let (reports, templates) = probe_all(ssh, topology, live, false).await;
+pub(super) async fn gather(
+    ssh: &SshClient,
+    topology: &Topology,
+    live: &Observation,
+    depth: Depth,
+) -> Gathered {
+    let (reports, templates) = probe_all(ssh, topology, live, depth).await;
     Gathered { hosts: Sites(reports.into_iter().map(|report| report.site).collect()), templates }
 }
 
@@ -88,21 +109,24 @@ pub(super) async fn examine(
     topology: &Topology,
     live: &Observation,
 ) -> Vec<HostReport> {
-    probe_all(ssh, topology, live, true).await.0
+    probe_all(ssh, topology, live, Depth::LastStarts).await.0
 }
 
 async fn probe_all(
     ssh: &SshClient,
     topology: &Topology,
     live: &Observation,
-    reads_last_starts: bool,
+    depth: Depth,
 ) -> (Vec<HostReport>, BTreeMap<Name, Template>) {
     let mut targets = BTreeMap::<String, Vec<Target>>::new();
     for target in Target::all(topology, live) {
         targets.entry(target.host.clone()).or_default().push(target);
     }
-    let inventories =
-        join_all(targets.iter().map(|(host, targets)| read(ssh, host, targets))).await;
+    let inventories = read_all(ssh, &targets, |targets| {
+        depth == Depth::Plan && targets.iter().all(|target| target.only_leaves(topology, live))
+    })
+    .await;
+    let reads_last_starts = depth == Depth::LastStarts;
     let mut first_round = FirstRound {
         topology,
         live,
@@ -191,6 +215,31 @@ impl<'a> Probed<'a> {
     pub(super) fn has_only_a_kubelet(&self) -> bool {
         self.target.supervisor.is_none() && self.inventory.awaits_a_pod()
     }
+}
+
+/// Reads all hosts side by side. A host that is off would take as long as ssh's timeout, and delay its own replacement.
+async fn read_all<'a>(
+    ssh: &'a SshClient,
+    targets: &BTreeMap<String, Vec<Target>>,
+    is_optional: impl Fn(&[Target]) -> bool,
+) -> Vec<Result<Inventory<'a>, Finding>> {
+    let needed = watch::Sender::new(targets.values().filter(|own| !is_optional(own)).count());
+    let reads = targets.iter().map(async |(host, targets)| {
+        if !is_optional(targets) {
+            let inventory = read(ssh, host, targets).await;
+            needed.send_modify(|left| *left -= 1);
+            return inventory;
+        }
+        let patience = async {
+            drop(needed.subscribe().wait_for(|left| *left == 0).await);
+            sleep(GRACE).await;
+        };
+        tokio::select! {
+            inventory = Box::pin(read(ssh, host, targets)) => inventory,
+            () = patience => Err(Finding::error("E0510", format!("`{host}` did not answer in time, and no step needs it"))),
+        }
+    });
+    join_all(reads).await
 }
 
 /// Takes the inventory of a host, with every directory that may be a target's.

@@ -12,7 +12,7 @@ impl SshDriver {
     /// Probes all hosts after a hook, which may have changed any of them.
     pub(in crate::machines) async fn fresh_facts(&self, live: &Observation) -> Sites {
         self.client.recent.forget();
-        probe::gather(&self.client, &self.topology, live).await.hosts
+        probe::gather(&self.client, &self.topology, live, probe::Depth::Run).await.hosts
     }
 
     pub(in crate::machines) async fn boot_id(&self, host: &str) -> Result<BootId, Finding> {

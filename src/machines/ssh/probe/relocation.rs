@@ -53,7 +53,8 @@ impl Inventory<'_> {
         // Somebody may have copied the data of a stopped member, so that it can start at the file's location.
         let is_moved = process.is_none() && is_own(&named) && named.database.is_some();
         // Once a member is removed, its data may be renamed already. Its settings still say where it ran.
-        let is_known = if target.is_removed { !found.is_guess } else { is_own(&actual) && !is_moved };
+        let is_known =
+            if target.is_removed { !found.is_guess } else { is_own(&actual) && !is_moved };
         if !is_known {
             return None;
         }

@@ -41,7 +41,8 @@ impl Target {
             targets.push(Self {
                 entry: Some(entry.clone()),
                 member: member.cloned(),
-                is_removed: live.standing().has_quorum() && member.is_some_and(|it| it.health == Health::Stopped),
+                is_removed: live.standing().has_quorum()
+                    && member.is_some_and(|it| it.health == Health::Stopped),
                 owners: live
                     .members
                     .iter()
@@ -86,7 +87,27 @@ impl Target {
         DataLocation { host, data_dir, wal_dir }: DataLocation,
         supervisor: Option<String>,
     ) -> Self {
-        Self { host, entry: None, member: None, is_removed: false, owners: Vec::new(), supervisor, data_dir, wal_dir }
+        Self {
+            host,
+            entry: None,
+            member: None,
+            is_removed: false,
+            owners: Vec::new(),
+            supervisor,
+            data_dir,
+            wal_dir,
+        }
+    }
+
+    /// Whether its member is dead and not in the file, so that a plan only removes it from the member list.
+    pub(super) fn only_leaves(&self, topology: &Topology, live: &Observation) -> bool {
+        let leaves = |member: &LiveMember| {
+            member.health == Health::Dead
+                && topology.members.iter().all(|entry| !fits(entry, member))
+        };
+        self.member.as_ref().is_some_and(leaves)
+            && live.standing().has_quorum()
+            && !topology.policy.wipe_removed
     }
 
     /// The known directories, with `found` as the fallback for each.
