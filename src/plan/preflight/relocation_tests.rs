@@ -49,7 +49,15 @@ fn a_new_wal_directory_must_be_below_its_mount_point() {
         let mut bed = Bed::replacement();
         bed.topology.members[2].host.wal_dir = Some(wal.to_owned());
         bed.host(4).data.wal_dir = Some(wal.to_owned());
-        let disk = FileSystem { mount_point: "/mnt/wal".to_owned(), ..FileSystem::default() };
+        let disk = FileSystem {
+            mount_point: "/mnt/wal".to_owned(),
+            device: 2,
+            free_kib: None,
+            size_kib: None,
+            reserved_kib: 0,
+            lacks_inodes: false,
+            is_read_only: false,
+        };
         bed.host(4).readiness.file_systems.insert(wal.to_owned(), disk);
         assert_eq!(codes(&bed.review().findings), found);
     }

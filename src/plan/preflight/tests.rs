@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::fixture::{Bed, FILE};
+use super::fixture::{Bed, FILE, codes};
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health};
