@@ -83,7 +83,9 @@ impl GivenSettings {
     pub(crate) fn closed_listeners(&self, id: MemberId, entry: &MemberSpec) -> Urls {
         let sides = listeners_of(entry);
         let dropped = sides.iter().flat_map(|(key, _)| self.dropped(Some(id), key, entry).to_vec());
-        let is_needed = |wildcard: &Url| sides.iter().flat_map(|(_, listed)| *listed).any(|url| covers(wildcard, url));
+        let is_needed = |wildcard: &Url| {
+            sides.iter().flat_map(|(_, listed)| *listed).any(|url| covers(wildcard, url))
+        };
         let with_wildcards = |url: Url| {
             let wildcards = ["0.0.0.0", "::"].map(|all| url.on_host(all));
             [url].into_iter().chain(wildcards.into_iter().filter(|it| !is_needed(it)))
@@ -101,7 +103,13 @@ impl GivenSettings {
 
     /// An interrupted start has made the listeners unknown. The member may have those from `before` that apply, and those
     /// that it has `written`, so a start must close whichever of them the file lacks.
-    pub(crate) fn recall_listeners(&mut self, id: MemberId, entry: &MemberSpec, before: &Self, written: &Self) {
+    pub(crate) fn recall_listeners(
+        &mut self,
+        id: MemberId,
+        entry: &MemberSpec,
+        before: &Self,
+        written: &Self,
+    ) {
         for (key, _) in listeners_of(entry) {
             let [old, new] = [before, written].map(|it| it.dropped(Some(id), &key, entry));
             if let Some(unknown @ None) = self.0.get_mut(&id).and_then(|own| own.get_mut(&key))

@@ -3,6 +3,8 @@
 //! `gather.rs` collects the evidence into a [`Recording`]. From there on nothing does I/O or reads a clock, so
 //! the same inputs give the same plan, byte for byte. Each stage adds to a [`Draft`], which is sealed once.
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::Finding;
 use crate::evidence::installs::Installs;
 use crate::evidence::recording::Recording;
@@ -28,11 +30,15 @@ use crate::topology::{Hook, Topology};
 pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
     let record = recorded::record(topology, seen, request).unwrap_or_default();
     let sync = SettingsSync::new(topology, seen, &record, request);
-    let plan = make_with(topology, seen, request, &sync);
-    // A restart for drift must not have another change refused.
-    let rest = sync.without_restarts().filter(|_| !plan.applyable);
-    let rest = rest.map(|sync| make_with(topology, seen, request, &sync));
-    rest.filter(|rest| rest.applyable && rest.needs_run()).unwrap_or(plan)
+    let with_less = |sync: Option<SettingsSync>| {
+        let plan = make_with(topology, seen, request, &sync?);
+        (plan.applyable && plan.needs_run()).then_some(plan)
+    };
+    // Restarts for drift must neither widen an unfinished change, nor have another one refused.
+    with_less(sync.only_begun(topology, seen)).unwrap_or_else(|| {
+        let plan = make_with(topology, seen, request, &sync);
+        with_less(sync.only(&BTreeSet::new()).filter(|_| !plan.applyable)).unwrap_or(plan)
+    })
 }
 
 fn make_with(

@@ -68,7 +68,10 @@ impl Plan {
 impl Document {
     /// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
     pub(crate) fn relocated_by(&self, step: &Step) -> Option<&HostFacts> {
-        let site = self.sites()?.of_member(step.member_id?).filter(|_| matches!(step.op(), Op::Wipe { .. }))?;
+        let site = self
+            .sites()?
+            .of_member(step.member_id?)
+            .filter(|_| matches!(step.op(), Op::Wipe { .. }))?;
         site.facts().ok().filter(|facts| facts.keeps_old_data())
     }
 }

@@ -127,8 +127,8 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     // than if all lives were alike.
     let mut errands: Vec<_> = Errand::iter().filter(|_| rng.u8(..3) == 0).collect();
     errands.push(Errand::Again);
-    // The world does not stream data as `ssh` does.
-    errands.retain(|errand| !(drifts && *errand == Errand::Move));
+    // The world neither streams data nor begins a cluster as `ssh` does.
+    errands.retain(|errand| !(drifts && matches!(errand, Errand::Move | Errand::Bootstrap)));
     let mut operator = Operator {
         bad_luck: pick(&mut rng, &[10, 30, 60]),
         // It draws no number either.

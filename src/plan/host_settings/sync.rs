@@ -110,10 +110,17 @@ impl SettingsSync {
         sync
     }
 
-    /// The same, if the restarts would have another change refused. `None`: there are none to leave out.
-    pub(crate) fn without_restarts(&self) -> Option<Self> {
-        (self.mode == Mode::Refresh && !self.restarts.is_empty())
-            .then(|| Self { restarts: BTreeMap::new(), ..self.clone() })
+    /// A refresh that restarts only these members for drift. `None`: it has no others.
+    pub(crate) fn only(&self, members: &BTreeSet<Name>) -> Option<Self> {
+        let mut less = self.clone();
+        less.restarts.retain(|name, _| members.contains(name));
+        (self.mode == Mode::Refresh && less.restarts != self.restarts).then_some(less)
+    }
+
+    /// [`Self::only`] those that an unfinished apply of this file restarts.
+    pub(crate) fn only_begun(&self, topology: &Topology, seen: &Recording) -> Option<Self> {
+        let intent = seen.evidence.intent.as_ref().filter(|intent| !intent.is_upkeep())?;
+        self.only(&intent.restarts()).filter(|_| intent.topology_digest == json::digest(topology))
     }
 
     /// The findings about what remains. `is_handled` says whether the plan starts or removes a member: the checks of

@@ -96,7 +96,7 @@ impl Reviewer<'_> {
         if !drift.from_file.is_empty() && !is_started && !self.plan.is_refused() {
             let help = match facts.process {
                 Some(_) => {
-                    "to restart the members that differ, apply the file by itself with `--refresh`"
+                    "to restart the members that differ, apply the file by itself, with `policy.refresh` or `--refresh`"
                         .to_owned()
                 }
                 None => format!("start the member with the file's settings: `--restart {name}`"),

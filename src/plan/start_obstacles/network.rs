@@ -83,11 +83,17 @@ pub(super) fn is_reachable_in_container(start: &Start<'_>) -> Vec<Finding> {
 /// The file has dropped a listener, but the host serves it through a wildcard that another listener needs.
 pub(super) fn closes_listeners(start: &Start<'_>) -> Vec<Finding> {
     let all: Vec<_> = LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
-    let is_listed = |url: &Url| start.job.entry.iter().flat_map(listeners_of).any(|(_, it)| it.contains(url));
+    let is_listed =
+        |url: &Url| start.job.entry.iter().flat_map(listeners_of).any(|(_, it)| it.contains(url));
     let still_open = start.job.closes.iter().filter_map(|closed| {
         let wildcard = all.iter().find(|url| covers(url, closed) && !is_listed(url))?;
-        let problem = format!("`{closed}` stays open, because the host's settings have `{wildcard}`");
-        Some(start.warning("W0551", problem).detail("the file has never listed that URL, so it is kept"))
+        let problem =
+            format!("`{closed}` stays open, because the host's settings have `{wildcard}`");
+        Some(
+            start
+                .warning("W0551", problem)
+                .detail("the file has never listed that URL, so it is kept"),
+        )
     });
     still_open.collect()
 }

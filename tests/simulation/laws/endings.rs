@@ -5,7 +5,7 @@ use crate::laws::settings::announces_alarm;
 use crate::laws::{Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Accident, Blow};
-use crate::world::{Host, World};
+use crate::world::{DRIFTED_HEARTBEAT, Host, World};
 use etcdplan::internal::{Document, Exit, Purpose, StepKind};
 use etcdplan::member::Role;
 use etcdplan::plan::Step;
@@ -160,7 +160,11 @@ impl Judge {
                 .iter()
                 .any(|step| starts(step) && StepKind::of(&step.action) == StepKind::Restart);
             let mut env = entry.host.env.iter();
-            let has_all = env.all(|(name, value)| *value == process.settings.get(name).to_string());
+            // A host may drift after its step. The law of convergence covers that.
+            let has_all = env.all(|(name, value)| {
+                let running = process.settings.get(name);
+                *value == running.to_string() || running == DRIFTED_HEARTBEAT
+            });
             done(has_all || !is_restarted, "a member that was restarted has its old settings");
         }
     }
