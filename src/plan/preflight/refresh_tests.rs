@@ -104,6 +104,7 @@ fn settings_that_another_tool_owns_are_restarted_once_it_has_written_them() {
 fn a_dropped_listener_is_closed_also_after_an_interruption_or_in_a_successor() {
     const KEY: &str = "ETCD_LISTEN_CLIENT_URLS";
     let (mut bed, mut record) = settled("m1 m2 m3");
+    bed.topology.members[2].host.listen_client_urls = bed.topology.members[2].client_urls.clone();
     let listed = "https://10.0.0.3:2379,http://10.0.0.3:12379";
     bed.store(3, KEY, &format!("{listed},https://127.0.0.1:2379"));
     let (id, entry) = (bed.live.members[2].id, bed.topology.members[2].clone());
