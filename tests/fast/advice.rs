@@ -57,9 +57,9 @@ fn files_are_repaired_as_they_are_told_to() {
         let path = format!("tests/fast/bad/{file}.yaml");
         let edited = Command::new("sed").env("LC_ALL", "C").args([edit, &path]).output();
         let loaded = load("file.yaml", &edited.unwrap().stdout);
-        // Only the library says that, whatever the hooks are.
+        // Only the library warns of fields that need the command line.
         let is_of_library =
-            |warning: &Finding| warning.message.as_str().starts_with("`hooks` run only");
+            |warning: &Finding| warning.message.as_str().contains("the command line");
         assert!(loaded.is_ok_and(|loaded| loaded.warnings.iter().all(is_of_library)), "{line}");
         repaired.insert(format!("{file}.yaml"));
     }

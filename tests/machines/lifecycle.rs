@@ -111,7 +111,7 @@ fn the_quota_is_raised(layout: &Layout, members: &[usize]) {
     let before: Vec<_> =
         members.iter().map(|&host| (started(host), layout.settings(host))).collect();
     operator::set_variable("ETCD_QUOTA_BACKEND_BYTES", &new);
-    plan("--detailed-exitcode", 0).mentions(&["Warning", "quota", "--sync-settings"]);
+    plan("--detailed-exitcode", 0).mentions(&["Warning", "quota", "--refresh"]);
     plan("--check-hosts", 0).mentions(&["ETCD_QUOTA_BACKEND_BYTES", &old, &new]);
 
     let leader = plan_restarts(layout, members);

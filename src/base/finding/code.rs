@@ -66,10 +66,17 @@ pub(crate) const ROLLED_BACK: &str = "W0480";
 /// So does a recovery from a backup.
 pub(crate) const RESTORED: &str = "W0482";
 pub(crate) const BACK_TO_BACKUP: [&str; 2] = [ROLLED_BACK, RESTORED];
+/// The next start of a member would force a new cluster.
+pub(crate) const FORCED_AT_NEXT_START: &str = "W0513";
+/// A member's stored settings were edited after it started.
+pub(crate) const PENDING_SETTINGS: &str = "W0516";
+/// A member would not come back after a restart or a boot.
+pub(crate) const NEXT_START_FAILS: &str = "W0520";
 /// A member has other settings than the file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// A host differs from the file, or will not start its member as it runs now.
-pub(crate) const HOST_DRIFT: [&str; 4] = ["W0513", OTHER_SETTINGS, "W0516", "W0520"];
+pub(crate) const HOST_DRIFT: [&str; 4] =
+    [FORCED_AT_NEXT_START, OTHER_SETTINGS, PENDING_SETTINGS, NEXT_START_FAILS];
 /// A certificate is not for the client URL.
 pub(crate) const CLIENT_NAME: &str = "W0519";
 /// An alarm keeps etcd from writing one of etcdplan's keys.

@@ -3,7 +3,7 @@
 use super::fault::because;
 use super::{MemberOnHost, Outage, Place};
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::diagnosis::listed;
 use crate::evidence::hosts::{Reach, unchecked};
@@ -45,7 +45,7 @@ impl Outage<'_> {
             let message =
                 format!("{names} would not survive a restart or a reboot, {}", because(cause));
             let causes = alike.into_iter().map(|(_, obstacle)| obstacle.finding);
-            findings.push(Finding::problem("W0520", message).with_causes(causes));
+            findings.push(Finding::problem(code::NEXT_START_FAILS, message).with_causes(causes));
         }
         if !full.is_empty() {
             let (names, lines): (Vec<_>, Vec<_>) = full.into_iter().unzip();

@@ -27,7 +27,9 @@ impl Reviewer<'_> {
             };
             let is_started = jobs().any(Job::starts);
             let forced = start_obstacles::forced(&site.host, &live.to_string(), facts);
-            findings.extend(forced.filter(|_| !is_started).map(|it| as_warning("W0513", it)));
+            findings.extend(
+                forced.filter(|_| !is_started).map(|it| as_warning(code::FORCED_AT_NEXT_START, it)),
+            );
             let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
             let Some(entry) = entry else { continue };
             if jobs().next().is_none() && live.health.may_run() {
@@ -83,7 +85,7 @@ impl Reviewer<'_> {
             obstacle.is_certain()
                 && !matches!(obstacle.cause, Cause::Network | Cause::Names | Cause::Unsupported)
         });
-        found.map(|obstacle| as_warning("W0520", obstacle.finding)).collect()
+        found.map(|obstacle| as_warning(code::NEXT_START_FAILS, obstacle.finding)).collect()
     }
 
     fn of_drift(&self, entry: &MemberSpec, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
@@ -108,7 +110,7 @@ impl Reviewer<'_> {
         }
         if !drift.pending.is_empty() {
             let message = format!("the settings of {name} were changed after it started");
-            findings.push(Finding::warning("W0516", message).details(drift.pending));
+            findings.push(Finding::warning(code::PENDING_SETTINGS, message).details(drift.pending));
         }
         if facts.settings().is_none() && !entry.host.env.is_empty() && !is_started {
             let message = format!("the settings of {name} were not compared");

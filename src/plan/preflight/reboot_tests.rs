@@ -36,7 +36,7 @@ fn a_member_must_come_back_as_it_is() {
     assert_eq!(of_unit(|bed| edit(bed, &Key::NAME, "default")), "E0563 W0515");
     let elsewhere =
         |bed: &mut Bed| edit(bed, &Key::named("ETCD_LISTEN_PEER_URLS"), "https://10.0.0.3:1");
-    assert_eq!(of_unit(elsewhere), "E0563 W0515");
+    assert_eq!(of_unit(elsewhere), "E0563 W0516");
     let in_config_file = |bed: &mut Bed| {
         bed.host(3).process.as_mut().unwrap().settings = None;
         let entry = &mut bed.topology.members[2];
