@@ -329,9 +329,10 @@ impl Operator {
         let kinds: Vec<_> = FaultKind::iter()
             .filter(|kind| DEFECTS.contains(kind) == is_defect)
             .filter(|kind| self.is_busy || *kind != FaultKind::Grow)
-            .filter(|kind| self.story.site.refreshes() || *kind != FaultKind::Drift)
+            .filter(|kind| *kind != FaultKind::Drift)
             .collect();
         let kind = match pick(&mut self.rng, &kinds) {
+            _ if self.story.site.refreshes() && self.chance(40) => FaultKind::Drift,
             FaultKind::Vanish if self.chance(60) => FaultKind::Reboot,
             kind => kind,
         };

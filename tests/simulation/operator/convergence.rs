@@ -27,8 +27,10 @@ impl Life {
             return;
         };
         let is_empty = next.applyable && next.steps.is_empty();
+        // A plan that only puts a member back into service has changes too.
+        let runs_hook = next.findings.iter().any(|it| it.code == "W0424");
         self.require(
-            !is_empty || self.hosts_match_file(),
+            !is_empty || runs_hook || self.hosts_match_file(),
             "no changes, but a host has other settings",
         );
 
