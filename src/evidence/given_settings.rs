@@ -95,8 +95,8 @@ impl GivenSettings {
 
     fn dropped(&self, id: Option<MemberId>, key: &Key, entry: &MemberSpec) -> Urls {
         let recorded = id.and_then(|id| self.0.get(&id)?.get(key)?.as_deref());
-        let recorded =
-            Urls::observed(&Vec::from_iter(recorded.iter().flat_map(|it| it.split(','))));
+        let recorded: Urls =
+            recorded.iter().flat_map(|it| it.split(',')).map(Url::observed).collect();
         let is_listed = |url| listeners_of(entry).iter().any(|(_, listed)| listed.contains(url));
         recorded.iter().filter(|url| !is_listed(url)).cloned().collect()
     }
@@ -117,7 +117,7 @@ impl GivenSettings {
             {
                 let earlier = before.0.get(&id).and_then(|own| own.get(&key)?.clone());
                 let added = new.iter().filter(|url| !old.contains(url)).map(ToString::to_string);
-                *unknown = Some(Vec::from_iter(earlier.into_iter().chain(added)).join(","));
+                *unknown = Some(earlier.into_iter().chain(added).collect::<Vec<_>>().join(","));
             }
         }
     }

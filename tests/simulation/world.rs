@@ -278,7 +278,7 @@ impl World {
                 host.only_minor = runs.filter(|minor| *minor == host.installed).or(host.only_minor);
             }
             FaultKind::Drift => {
-                host.stored.iter_mut().for_each(|it| it.heartbeat = DRIFTED_HEARTBEAT)
+                host.stored.iter_mut().for_each(|it| it.heartbeat = DRIFTED_HEARTBEAT);
             }
             FaultKind::NoHash => host.gives_no_hash = true,
             FaultKind::FullDisk

@@ -92,7 +92,7 @@ fn and_the_file(how: &str, value: &str) -> String {
 }
 
 fn listed(urls: Option<&str>) -> Urls {
-    Urls::observed(&Vec::from_iter(urls.iter().flat_map(|urls| urls.split(','))))
+    urls.iter().flat_map(|urls| urls.split(',')).map(Url::observed).collect()
 }
 
 /// What an entry says about a setting that has a field of its own.

@@ -46,9 +46,12 @@ fn holder(database: &Path, started: Option<u32>) -> Option<u32> {
 fn settings_of(pid: u32, wanted: &Values) -> Option<Values> {
     let words = |name| {
         let bytes = fs::read(format!("/proc/{pid}/{name}")).ok()?;
-        Some(Vec::from_iter(
-            String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned),
-        ))
+        Some(
+            String::from_utf8_lossy(&bytes)
+                .split_terminator('\0')
+                .map(str::to_owned)
+                .collect::<Vec<_>>(),
+        )
     };
     let environment = words("environ")?;
     let pairs = environment.iter().filter_map(|variable| variable.split_once('='));

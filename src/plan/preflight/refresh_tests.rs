@@ -6,6 +6,7 @@ use super::fixture::{Bed, codes};
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
+use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::Seen;
 use crate::plan::document::Document;
@@ -71,7 +72,7 @@ fn drift_adds_no_restart_while_a_member_is_down() {
         let plan = bed.refreshed(&record);
         assert_eq!(refusals(&plan), refused);
         assert!(
-            !plan.has_step(|op| op.restarts())
+            !plan.has_step(Op::restarts)
                 && plan.findings.iter().any(|it| it.to_string().contains("GOGC"))
         );
     }

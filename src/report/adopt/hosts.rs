@@ -82,13 +82,8 @@ impl File {
         let own = &facts.and_then(Result::ok).map(needs).unwrap_or_default() - &shared_needs(hosts);
         let alias = route.aliases.get(&member.id).map(|alias| ("address", alias.as_str()));
         let [recorded, offered] = [recorded, offered].map(|env| {
-            Vec::from_iter(
-                env.own
-                    .get(&member.id)
-                    .into_iter()
-                    .flatten()
-                    .map(|(name, value)| field((name, value))),
-            )
+            let own = env.own.get(&member.id).into_iter().flatten();
+            own.map(|(name, value)| field((name, value))).collect::<Vec<_>>()
         });
         self.own_host(alias.into_iter().chain(own).map(field).collect(), recorded, offered);
         match facts {

@@ -2,6 +2,7 @@
 
 use crate::evidence::hosts::{DataDirectory, DataState, Difference, LocationField};
 use crate::machines::ssh::probe::Target;
+use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse::{Directories, RawDirectory};
 
@@ -74,7 +75,7 @@ impl Inventory<'_> {
                 &target.wal_dir,
                 (named.real_wal != actual.real_wal).then_some(&*actual.real_wal),
             ),
-            (LocationField::Unit, &target.supervisor, other_unit.map(|own| own.name())),
+            (LocationField::Unit, &target.supervisor, other_unit.map(Installation::name)),
         ];
         let differences = in_use.into_iter().filter_map(|(field, in_file, in_use)| {
             Some(Difference { field, in_use: in_use?.to_owned(), in_file: in_file.clone()? })
