@@ -23,7 +23,7 @@ const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
 /// One of this many lives has a growing database, more edits of the settings, and a second operator.
 const BUSY: u64 = 3;
 /// One of this many lives has `policy.refresh`, and hosts that drift.
-const DRIFTING: u64 = 13;
+pub const DRIFTING: u64 = 13;
 const HEARTBEATS: &[Option<u64>] = &[None, Some(150), Some(200)];
 
 /// What the operator sets out to do with one command.

@@ -111,7 +111,9 @@ fn seeds_from_environment(default: Range<u64>) -> Range<u64> {
 
 #[test]
 fn fixed_seeds_keep_the_laws() {
-    assert_eq!(simulate(0..500).gaps(false), [""; 0]);
+    // Few lives have hosts that drift, and fewer still in the middle of a command.
+    let drifting = (1105..1500).filter(|seed: &u64| seed.is_multiple_of(generator::DRIFTING));
+    assert_eq!(simulate((0..500).chain(drifting)).gaps(false), [""; 0]);
 }
 
 #[test]
