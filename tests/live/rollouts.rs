@@ -76,7 +76,7 @@ fn a_new_warning_about_data_stops_a_cluster_at_its_turn() {
     let pid = second.folder.path().join(home).join("etcd.pid");
     let kill = format!("kill -KILL $(cat {})", pid.display());
     first.edit("next.yaml", "next.yaml", |file| {
-        file["hooks"]["afterStart"] = vec!["sh", "-c", &kill].into()
+        file["hooks"]["afterStart"] = vec!["sh", "-c", &kill].into();
     });
 
     let results = fleet.run("apply --yes", 3);

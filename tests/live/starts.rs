@@ -21,7 +21,7 @@ fn a_wrapper_that_keeps_a_removed_setting_stops_the_run() {
         file["driver"]["process"]["etcd"] = wrapper.to_str().unwrap().into();
     });
     desk.edit("without.yaml", "with.yaml", |file| {
-        file["host"]["env"]["ETCD_MAX_WALS"] = "7".into()
+        file["host"]["env"]["ETCD_MAX_WALS"] = "7".into();
     });
     let apply = |file: &str, code| {
         desk.run(&format!("apply -f sandbox/{file}.yaml --yes --allow-outage"), code)

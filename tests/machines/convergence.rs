@@ -312,7 +312,7 @@ fn client_urls(_: &Layout) {
 
 fn peer_urls(_: &Layout) {
     edit_member(3, |member| {
-        member["peerURLs"] = vec![format!("https://{}:2480", address(3))].into()
+        member["peerURLs"] = vec![format!("https://{}:2480", address(3))].into();
     });
     converges("", &["2480"]);
     assert!(listens(3, 2480) && !listens(3, 2380));
