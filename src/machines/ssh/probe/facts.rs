@@ -64,7 +64,7 @@ impl Inventory<'_> {
             pid: process.pid,
             settings: self.running(process, facts.stored.as_ref(), &wanted),
             has_deleted_database: process.has_deleted_database,
-            is_supervised: own.is_some_and(|own| supervises(own, process)),
+            is_supervised: own.is_some_and(|own| own.supervises(process)),
         });
         let mut client_urls: Vec<_> = target.entry.iter().flat_map(|it| &it.client_urls).collect();
         client_urls.extend(target.member.iter().flat_map(|member| &member.client_urls));
@@ -169,17 +169,6 @@ impl Inventory<'_> {
         values.retain(|key, _| key.flag().is_none());
         values.extend(stored.values().into_iter().filter(|(key, _)| key.flag().is_some()));
         (file.modified <= process.began?).then_some(values)
-    }
-}
-
-/// A wrapper may run etcd in a container, outside of its unit.
-fn supervises(installation: &Installation, process: &RawProcess) -> bool {
-    match installation {
-        Installation::Unit { .. } => {
-            installation.has(process) || (process.is_contained && !installation.is_understood())
-        }
-        Installation::Pod { .. } => process.is_contained,
-        Installation::Container(_) => installation.has(process),
     }
 }
 

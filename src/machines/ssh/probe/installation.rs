@@ -146,6 +146,18 @@ impl Installation {
             && (state.main_pid == Some(process.pid) || self.is_for_etcd())
     }
 
+    /// The same for the process that has its data open. No cgroup names a manifest, and a wrapper may run etcd in a
+    /// container, outside of its unit.
+    pub(super) fn supervises(&self, process: &RawProcess) -> bool {
+        match self {
+            Self::Unit { .. } => {
+                self.has(process) || (process.is_contained && !self.is_understood())
+            }
+            Self::Pod { .. } => process.is_contained,
+            Self::Container(_) => self.has(process),
+        }
+    }
+
     /// Whether it is meant to run a member, and not a backup or a proxy.
     pub(super) fn is_for_etcd(&self) -> bool {
         match self {

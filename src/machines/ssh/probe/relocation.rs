@@ -61,7 +61,10 @@ impl Inventory<'_> {
         }
         let is_same_data = named.data.real_path == actual.data.real_path
             || (actual.database.is_some() && named.database == actual.database);
-        let unit = found.installation.as_ref().filter(|own| process.is_some_and(|it| own.has(it)));
+        // Which wrapper runs a container is only a guess, and the file may correct it.
+        let unit = found.installation.as_ref().filter(|own| {
+            process.is_some_and(|it| own.has(it) || (own.is_understood() && own.supervises(it)))
+        });
         let other_unit =
             unit.filter(|own| target.supervisor.iter().any(|name| !own.is_called(name)));
         let in_use = [
