@@ -131,13 +131,20 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let (planned, member) = (planned_version(start), &start.job.member);
-    let newest = || start.peers.iter().filter_map(|peer| peer.version).max();
-    let needed = planned.or_else(|| newest().filter(|_| start.job.is_new()));
+    let runs = start.members.iter().filter_map(|member| member.version).min();
+    // A start that is no upgrade runs whatever is installed. That version must not skip a minor version, nor be a later
+    // minor version than `cluster.version`.
+    let needed_instead = |installed: Version| {
+        let pinned = start.topology.cluster.version.filter(|it| it.is_minor_before(installed));
+        pinned.or(runs.filter(|version| !version.is_beside(installed)))
+    };
+    let of_peers = start.peers.iter().filter_map(|peer| peer.version);
+    let newest = of_peers.filter(|version| needed_instead(*version).is_none()).max();
+    let needed = planned.or(newest.filter(|_| start.job.is_new()));
     if let Some(needed) = needed.filter(|needed| installed < *needed) {
         let problem = format!("etcd {installed} is installed, but {needed} is needed");
         return needs_install(start, &problem, needed).into();
     }
-    let runs = start.members.iter().filter_map(|member| member.version).min();
     if let Some(planned) = planned.filter(|planned| installed != *planned) {
         let problem = format!("{member} must run etcd {planned}, but {installed} is installed");
         let mut refusal = needs_install(start, &problem, planned);
@@ -147,11 +154,7 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
         }
         return refusal.into();
     }
-    // Any other start runs whatever is installed. That version must not skip a minor version, nor be a later
-    // minor version than `cluster.version`.
-    let pinned =
-        start.topology.cluster.version.filter(|version| version.is_minor_before(installed));
-    let Some(needed) = pinned.or(runs.filter(|version| !version.is_beside(installed))) else {
+    let Some(needed) = needed_instead(installed) else {
         let warnings = [unplanned_upgrade(start, installed), unplanned_bugs(start, installed)];
         return warnings.into_iter().flatten().collect();
     };
