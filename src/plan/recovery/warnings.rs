@@ -184,8 +184,7 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
 /// version.
 pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version);
-    let written =
-        on_disks.clone().min().filter(|_| remains.backup.is_none() && !remains.is_downgrading())?;
+    let written = on_disks.clone().min().filter(|_| remains.backup.is_none())?;
     let wanted = topology.cluster.version?;
     // A new cluster has the version 3.0 for a few seconds.
     let skipped = on_disks.max().filter(|newest| {
