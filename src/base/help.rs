@@ -28,6 +28,9 @@ pub(crate) const CONTINUE_THE_MOVE: &str = "if a move was interrupted, and no ho
 /// The way around the outage of one or two voters.
 pub(crate) const GROW_FIRST: &str = "grow to three voters first";
 
+pub(crate) const NEW_HOST: &str =
+    "if its host is gone, replace its entry in the file with one for a new host";
+
 /// One way to fix a problem.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Help(pub Vec<Part>);

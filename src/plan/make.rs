@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
+use crate::cluster::member::Name;
 use crate::evidence::installs::Installs;
 use crate::evidence::recording::Recording;
 use crate::evidence::unread_keys::UnreadKeys;
@@ -14,7 +15,7 @@ use crate::plan::diff::Requests;
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
 use crate::plan::host_settings::recorded;
-use crate::plan::host_settings::sync::SettingsSync;
+use crate::plan::host_settings::sync::{SettingsSync, begun_restarts};
 use crate::plan::progress::interrupted_move;
 use crate::plan::progress::interrupted_or_new_plan::{self, Resumption};
 use crate::plan::purpose::Purpose;
@@ -30,14 +31,22 @@ use crate::topology::{Hook, Topology};
 pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
     let record = recorded::record(topology, seen, request).unwrap_or_default();
     let sync = SettingsSync::new(topology, seen, &record, request);
-    let with_less = |sync: Option<SettingsSync>| {
-        let plan = make_with(topology, seen, request, &sync?);
+    let with_drift_of = |members: BTreeSet<Name>| {
+        let less = sync.only(&members)?;
+        let mut plan = make_with(topology, seen, request, &less);
+        // A restart corrects drift whatever its reason, so the plan and its id must cover that.
+        let restarted = plan.steps.iter().filter(|step| step.op().restarts());
+        let members = restarted.map(|step| step.action.member.clone()).chain(members).collect();
+        let more = sync.only(&members)?;
+        if more.restarts != less.restarts {
+            plan = make_with(topology, seen, request, &more);
+        }
         (plan.applyable && plan.needs_run()).then_some(plan)
     };
     // Restarts for drift must neither widen an unfinished change, nor have another one refused.
-    with_less(sync.only_begun(topology, seen)).unwrap_or_else(|| {
+    begun_restarts(topology, seen).and_then(with_drift_of).unwrap_or_else(|| {
         let plan = make_with(topology, seen, request, &sync);
-        with_less(sync.only(&BTreeSet::new()).filter(|_| !plan.applyable)).unwrap_or(plan)
+        if plan.applyable { plan } else { with_drift_of(BTreeSet::new()).unwrap_or(plan) }
     })
 }
 

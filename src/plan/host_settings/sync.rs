@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::NEW_HOST;
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
@@ -117,12 +118,6 @@ impl SettingsSync {
         (self.mode == Mode::Refresh && less.restarts != self.restarts).then_some(less)
     }
 
-    /// [`Self::only`] those that an unfinished apply of this file restarts.
-    pub(crate) fn only_begun(&self, topology: &Topology, seen: &Recording) -> Option<Self> {
-        let intent = seen.evidence.intent.as_ref().filter(|intent| !intent.is_upkeep())?;
-        self.only(&intent.restarts()).filter(|_| intent.topology_digest == json::digest(topology))
-    }
-
     /// The findings about what remains. `is_handled` says whether the plan starts or removes a member: the checks of
     /// those steps judge its host.
     pub(crate) fn findings(
@@ -231,9 +226,13 @@ impl SettingsSync {
     }
 }
 
+/// The members that an unfinished apply of this file restarts. `None`: there is no such apply.
+pub(crate) fn begun_restarts(topology: &Topology, seen: &Recording) -> Option<BTreeSet<Name>> {
+    let intent = seen.evidence.intent.as_ref().filter(|intent| !intent.is_upkeep())?;
+    (intent.topology_digest == json::digest(topology)).then(|| intent.restarts())
+}
+
 /// A plan that repairs a member is never refused for drift.
 fn with_repairs(finding: Finding, down: &LiveMember) -> Finding {
-    finding
-        .help(format!("bring back {down}, and run the same command again"))
-        .help("if its host is gone, replace its entry in the file with one for a new host")
+    finding.help(format!("bring back {down}, and run the same command again")).help(NEW_HOST)
 }
