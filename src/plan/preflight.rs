@@ -19,7 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity};
-use crate::cluster::member::{Health, Name};
+use crate::base::help::NEW_HOST;
+use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::op::Op;
 use crate::cluster::survey::same_beginning;
 use crate::evidence::databases::{QUOTA, quota_setting};
@@ -37,7 +38,7 @@ use crate::plan::progress::stale::disks::another_recovery;
 use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::purpose::Purpose;
 use crate::plan::start_obstacles::{self, Occasion, Start, as_warning, obstacles};
-use crate::topology::SettingsPolicy;
+use crate::topology::{SettingsPolicy, Topology};
 
 /// The result of checking a plan against the facts of its hosts.
 #[derive(Clone, Debug, Default)]
@@ -106,9 +107,7 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
                 reviewer.of_start(job, &facts, approved, &mut review)
             }
             Err(finding) if job.is_new() && moves::moved(plan, &job.member).is_none() => {
-                let help =
-                    format!("to continue without this member: remove {} from the file", job.member);
-                review.findings.push(finding.help(help));
+                review.findings.push(finding.help(without_host_of(&job.member, &plan.topology)));
                 continue;
             }
             Err(finding) => {
@@ -133,6 +132,15 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
         .retain(|finding| reported.insert((finding.message.clone(), finding.details.clone())));
     hosts.adapt_help(&mut review.findings);
     review
+}
+
+/// How to continue if the host of a new member cannot be read. A file needs at least one voter.
+fn without_host_of(member: &Name, topology: &Topology) -> String {
+    if topology.members.iter().any(|other| other.role == Role::Voter && other.name != *member) {
+        format!("to continue without this member: remove {member} from the file")
+    } else {
+        NEW_HOST.to_owned()
+    }
 }
 
 /// The findings of a review, for the simulation.
