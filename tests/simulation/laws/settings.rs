@@ -22,6 +22,8 @@ impl Judge {
             && output.is_from_file
             && !output.is_upkeep
             && plan.purpose() == Purpose::Change;
+        // An empty plan has seen the hosts and written its record before the second operator began.
+        let is_overtaken = self.command.is_overtaken && plan.steps.is_empty();
         let is_write_lost = self.command.blow.is_some() && output.mentions("not record");
         if is_complete && world.takes_writes() && !is_write_lost {
             self.unrecorded.retain(|_, why| *why != Exemption::StartedDuringAnAlarm);
@@ -47,7 +49,8 @@ impl Judge {
             let holds = !is_done
                 || is_as_wanted
                 || is_named
-                || self.exempts(Exemption::BootedBeforeItsStart, has_booted);
+                || self.exempts(Exemption::BootedBeforeItsStart, has_booted)
+                || self.exempts(Exemption::FaultSinceTheLastLook, is_overtaken);
             self.require(holds, Law::DoneMeansSeen, "exit code 0, but a member has other settings");
             if recorded.is_some_and(|recorded| recorded != has) {
                 let why = self.unrecorded.get(&member.id).copied();

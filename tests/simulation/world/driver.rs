@@ -226,6 +226,8 @@ impl World {
             let help = format!("install etcd {} there", release(old.version));
             return Err(failed(&format!("`{}`: invalid downgrade", at.host)).help(help));
         }
+        // A backup has no log entries, so any later etcd starts on it: 3.7.3 does on one of 3.5.30.
+        let oldest = if *from == Origin::Log { 0 } else { host.installed - 1 };
         let only = ListedMember {
             id: *new_member,
             name: Some(job.member.clone()),
@@ -242,7 +244,7 @@ impl World {
             history: old.history,
             // An earlier plan has given those writes up, and was interrupted before its data served.
             may_lack_writes: may_lack_writes || old.may_lack_writes,
-            ..Replica::new(*cluster, vec![only], old.version.min(host.installed))
+            ..Replica::new(*cluster, vec![only], old.version.clamp(oldest, host.installed))
         };
         host.data = Some(Data::new(*new_member, Rc::new(replica)));
         Ok(())
