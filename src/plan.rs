@@ -41,6 +41,7 @@ mod quotas;
 pub(crate) mod reboots;
 pub(crate) mod recovery;
 pub(crate) mod request;
+mod restart_outage;
 pub mod saved;
 mod stages;
 pub(crate) mod start_obstacles;

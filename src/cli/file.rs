@@ -63,6 +63,7 @@ impl Wanted {
             allow_outage: false,
             removes_failed_joins: self.extra_policy.removes_failed_joins,
             syncs_settings: self.extra_policy.syncs_settings,
+            allows_restart_outage: self.extra_policy.allows_restart_outage,
             refreshes: self.extra_policy.refreshes,
             hooks: self.hooks.clone(),
             reboot_program: self.extra_policy.reboot_program.clone(),

@@ -84,6 +84,7 @@ impl From<PlanOptions> for Request {
             allow_outage,
             removes_failed_joins: false,
             syncs_settings: false,
+            allows_restart_outage: false,
             refreshes: false,
             access: SshAccess::default(),
             hooks: Hooks::default(),

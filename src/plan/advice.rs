@@ -56,7 +56,11 @@ impl Document {
         if self.new_cluster().is_some() || self.purpose() == Purpose::Destroy {
             return;
         }
-        let request = Request { allow_outage: self.limits.allow_outage, ..Request::default() };
+        let request = Request {
+            allow_outage: self.limits.allow_outage,
+            allows_restart_outage: self.requires.restart_outage,
+            ..Request::default()
+        };
         let (topology, seen) = (&self.topology, &live.clone().into());
         Advisor { topology, seen, refused: Some(&request) }.check(findings, is_refusal);
     }

@@ -88,11 +88,8 @@ fn steps_of_members(
     };
     let mut broken_links = draft.named_links(&seen.evidence, &seen.live);
     broken_links.retain(|ends| !ends.iter().any(is_readdressed));
-    let evidence = NamedEvidence {
-        broken_links,
-        overload: seen.live.overload(),
-        ..draft.planned_trust().into()
-    };
+    let evidence =
+        NamedEvidence { broken_links, overload: seen.live.overload(), ..draft.planned_evidence() };
     let mut graph = what_comes_first::required(draft)?;
     if first == Some(Op::CancelDowngrade) {
         downgrade::reinstall_first(&mut graph, restarts.untried);

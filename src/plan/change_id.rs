@@ -149,6 +149,9 @@ impl Document {
         if self.limits.allow_outage {
             all.push("allow an outage".to_owned());
         }
+        if requires.restart_outage {
+            all.push("allow an outage for restarts".to_owned());
+        }
         if requires.remove_failed_joins {
             all.push("remove failed joins".to_owned());
         }

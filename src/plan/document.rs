@@ -70,6 +70,9 @@ pub(crate) struct Requirements {
     /// The restarts are for the settings in `hosts`: exactly those are written.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) exact_settings: bool,
+    /// `policy.allowOutage`: a restart stops all writes, because the cluster has fewer than three voters.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) restart_outage: bool,
     /// Steps compact, defragment or disarm.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) maintenance: bool,
@@ -182,6 +185,11 @@ impl Document {
     /// What `apply` must do besides the steps.
     pub(crate) const fn requires(&self) -> &Requirements {
         &self.requires
+    }
+
+    /// Whether the flag or the policy lets a step take the quorum away.
+    pub fn allows_outage(&self) -> bool {
+        self.limits.allow_outage || self.requires.restart_outage
     }
 
     /// The silence that `recover` has waited for.

@@ -8,10 +8,9 @@ use crate::cluster::op::{Channel, Op};
 use crate::evidence::hosts::HostSection;
 use crate::evidence::secret_values;
 use crate::plan::document::{Document, RebootMethod, Requirements};
-use crate::plan::invalid_settings;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::{Request, Task};
-use crate::plan::{Plan, Step};
+use crate::plan::{Plan, Step, invalid_settings, restart_outage};
 use crate::safety::{Limits, NamedEvidence, missed_floor};
 use crate::topology::Topology;
 
@@ -74,7 +73,7 @@ impl Draft {
     ) -> Result<(), Vec<Finding>> {
         // A saved plan without steps cannot say what it was for.
         self.begin(if steps.is_empty() { Purpose::Change } else { purpose });
-        let evidence = NamedEvidence::from(self.planned_trust());
+        let evidence = self.planned_evidence();
         for step in steps {
             self.plan.push_judged(step, &evidence)?;
         }
@@ -85,6 +84,15 @@ impl Draft {
         let warnings = permit(floor.into_iter().chain(invalid_settings::refusals(self)).collect())?;
         self.warn(warnings);
         Ok(())
+    }
+
+    /// What the rules know from the plan alone.
+    pub(super) fn planned_evidence(&self) -> NamedEvidence {
+        NamedEvidence {
+            trust: self.planned_trust(),
+            allows_restart_outage: self.requires.restart_outage,
+            ..NamedEvidence::default()
+        }
     }
 
     /// Drops all steps, and puts the refusals before the other findings.
@@ -115,6 +123,7 @@ impl Draft {
             force_new_cluster: self.survivor().is_some(),
             roll_back: self.purpose() == Purpose::RollBack,
             withheld_values: secret_values::first_withheld(&self.topology).is_some(),
+            restart_outage: self.requires.restart_outage && restart_outage::is_needed(&self),
             ..self.requires.clone()
         };
         self.restarts_stalled_learners = self.topology.driver.capabilities().sees_snapshots

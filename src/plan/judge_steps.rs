@@ -31,6 +31,7 @@ impl Document {
             disk_with_v2_keys: seen.evidence.disk_with_v2_keys.clone(),
             databases: Some(seen.evidence.databases.clone()),
             next_quotas: self.next_quotas(&live, &seen.evidence),
+            allows_restart_outage: self.requires.restart_outage,
             wanted_version: self.topology.cluster.version,
             probes_hosts: self.topology.driver.capabilities().probes_hosts,
             live,

@@ -23,7 +23,8 @@ use crate::plan::recovery::{Means, stopped_members};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
     api_servers, bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence,
-    failed_joins, hooks, install_hook, less_tls, preflight, recovery, upgrade, warnings,
+    failed_joins, hooks, install_hook, less_tls, preflight, recovery, restart_outage, upgrade,
+    warnings,
 };
 use crate::topology::{Hook, Topology};
 
@@ -56,9 +57,11 @@ fn make_with(
     request: &Request,
     sync: &SettingsSync,
 ) -> Document {
+    let may_stop_writes = restart_outage::is_allowed(topology, seen, request);
     let Resumption { mut draft, notice } =
         interrupted_or_new_plan::interrupted_or_new(seen, request, |seen, adapted| {
             let mut draft = Draft::new(topology, &seen.live, adapted);
+            draft.requires.restart_outage = may_stop_writes;
             let stopped = stopped_members::asked_for(request, &seen.live);
             if let Err(refusals) = find_steps(&mut draft, seen, adapted, stopped, sync) {
                 draft.refuse(refusals);

@@ -26,6 +26,8 @@ pub struct Request {
     pub removes_failed_joins: bool,
     /// `policy.syncSettings`, likewise.
     pub syncs_settings: bool,
+    /// `policy.allowOutage`, likewise.
+    pub allows_restart_outage: bool,
     /// `policy.refresh`, unless `--refresh` or `--no-refresh` says otherwise.
     pub refreshes: bool,
     /// `hooks`, for which a topology has no field.

@@ -95,6 +95,7 @@ pub fn failure(file: &str, findings: &[Finding]) -> Report {
 }
 
 pub(super) const NO_CHANGES: &str = "No changes.";
+pub(super) const STOPS_WRITES: &str = "Stops all writes for a while.";
 
 // These must not read like `No changes.`, nor begin like a finding, which scripts search for.
 pub(super) const REFUSED: &str = "The plan is refused, and cannot be applied.";
@@ -105,6 +106,9 @@ fn headline_with_loss(plan: &Document) -> Text {
     let counts = headline(plan.summary, plan.applyable);
     if plan.applyable && plan.findings.iter().any(|it| code::BACK_TO_BACKUP.contains(&&*it.code)) {
         return format!("{} You lose all writes after the backup.", counts.as_str()).into();
+    }
+    if plan.applyable && plan.requires().restart_outage {
+        return format!("{} {STOPS_WRITES}", counts.as_str()).into();
     }
     counts
 }

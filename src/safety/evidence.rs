@@ -37,6 +37,8 @@ pub(crate) struct NamedEvidence {
     pub untried_installs: BTreeSet<Name>,
     /// `cluster.version` of the file.
     pub wanted_version: Option<Version>,
+    /// Whether `policy.allowOutage` applies. The released `Limits` has no field for it.
+    pub allows_restart_outage: bool,
     /// Whether the driver reads the certificate files on the hosts before the first step.
     pub probes_hosts: bool,
 }
@@ -70,11 +72,5 @@ impl NamedEvidence {
 
     pub(super) fn member(&self, name: &Name) -> Option<&LiveMember> {
         self.live.members.iter().find(|member| self.names.get(&member.id) == Some(name))
-    }
-}
-
-impl From<Trust> for NamedEvidence {
-    fn from(trust: Trust) -> Self {
-        Self { trust, ..Self::default() }
     }
 }

@@ -72,15 +72,20 @@ pub(super) fn quorum_stays(case: &Case<'_>) -> Option<Finding> {
 /// With one or two voters, every restart, stop and move is an outage, which the operator must allow.
 pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
     when(is_outage(case))?;
-    if case.limits.allow_outage {
+    let is_restart = matches!(case.op, Op::Restart { .. });
+    if case.limits.allow_outage || (is_restart && case.evidence.allows_restart_outage) {
+        let by = if case.limits.allow_outage { "--allow-outage" } else { "policy.allowOutage" };
         let message = format!("the cluster takes no writes while {} is down", case.member);
-        return Some(Finding::warning("W0302", message).detail("allowed by `--allow-outage`"));
+        return Some(Finding::warning("W0302", message).detail(format!("allowed by `{by}`")));
     }
     let message = format!("{} stops all writes", case.action.doing());
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let finding = if down.is_empty() {
         let refusal = Finding::refusal("E0311", message)
-            .detail(format!("every one of {} voters is needed for quorum", case.before.voters));
+            .detail(format!("every one of {} voters is needed for quorum", case.before.voters))
+            .details(is_restart.then_some(
+                "`policy.allowOutage: true` allows this in a cluster that stays below three voters",
+            ));
         // No member can join during an alarm or a downgrade.
         if case.cluster.disturbances.is_empty() { refusal.help(GROW_FIRST) } else { refusal }
     } else {

@@ -1,5 +1,5 @@
 //! Keys of a topology file for which the released [`Topology`](super::Topology) has no field: those that only the first
-//! release had, `policy.syncSettings` and `policy.refresh`.
+//! release had, `policy.syncSettings`, `policy.refresh` and `policy.allowOutage`.
 //!
 //! These keys are taken out of the file's values, or rewritten, before serde reads the rest.
 
@@ -44,6 +44,9 @@ pub(crate) struct ExtraPolicy {
     /// `refresh`.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) refreshes: bool,
+    /// `allowOutage`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) allows_restart_outage: bool,
     /// `backupDir`, even if `backup: none` prevents plans from using it.
     pub(crate) backup_dir: Option<String>,
     /// `driver.exec.reboot`.
@@ -75,6 +78,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
         removes_failed_joins: on_failed_join == Some("remove"),
         syncs_settings: sync_settings == Some(true) || refreshes,
         refreshes,
+        allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
         backup_dir: backup_dir(file, out),
         reboot_program: reboot_program(file, out),
     }
@@ -190,6 +194,8 @@ pub(super) fn policy_schema(schema: &mut Schema) {
     add_property(schema, "syncSettings", json!({ "description": about, "type": "boolean" }));
     let about = "Read the hosts for every plan, and restart each member whose settings differ from the file. Needs the `ssh` driver, and implies `syncSettings`.";
     add_property(schema, "refresh", json!({ "description": about, "type": "boolean" }));
+    let about = "Allow restarts that stop all writes, if both the cluster and the file have fewer than three voters. A plan that needs it has it in `requires`.";
+    add_property(schema, "allowOutage", json!({ "description": about, "type": "boolean" }));
 }
 
 /// Adds the older keys to the schema of `driver.exec`.

@@ -59,6 +59,7 @@ mod sessions;
 mod settings;
 mod shape;
 mod skips;
+mod small_clusters;
 mod topology;
 mod two_applies;
 mod urls;

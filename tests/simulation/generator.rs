@@ -24,6 +24,8 @@ const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
 const BUSY: u64 = 3;
 /// One of this many lives has `policy.refresh`, and hosts that drift.
 pub const DRIFTING: u64 = 13;
+/// One of this many lives has `policy.allowOutage`.
+const OUTAGES_BY_POLICY: u64 = 17;
 const HEARTBEATS: &[Option<u64>] = &[None, Some(150), Some(200)];
 
 /// What the operator sets out to do with one command.
@@ -119,6 +121,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
                 // It draws no number, so that the other seeds keep their stories.
                 Policy::SyncSettings => seed % 4 == 2,
                 Policy::Refresh => drifts,
+                Policy::AllowOutage => seed >= REAL_SEEDS && seed.is_multiple_of(OUTAGES_BY_POLICY),
                 _ => rng.u8(..4) == 0,
             })
             .collect(),

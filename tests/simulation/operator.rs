@@ -443,6 +443,7 @@ impl Life {
             task,
             allow_outage: flags.has(Switch::AllowOutage),
             removes_failed_joins: self.site.policies.contains(&Policy::RemoveFailedJoins),
+            allows_restart_outage: self.site.policies.contains(&Policy::AllowOutage),
             syncs_settings: self.site.syncs_settings(),
             refreshes: self.site.refreshes() && !flags.has(Switch::NoRefresh),
             reboot_program: Some(vec!["reboot".to_owned()]),

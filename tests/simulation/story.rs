@@ -75,6 +75,7 @@ pub enum Policy {
     SyncSettings,
     /// The file has the `ssh` driver. The hosts behave as with the life's own driver, and show their facts.
     Refresh,
+    AllowOutage,
 }
 
 /// What the topology file asks for.

@@ -83,7 +83,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// Whether an earlier run of this change stopped inside its approved outage. Nobody can take the lock
     /// until the next steps bring the quorum back.
     pub(super) async fn continues_outage(&mut self) -> bool {
-        if !self.plan.limits.allow_outage || self.lock.is_held() {
+        if !self.plan.allows_outage() || self.lock.is_held() {
             return false;
         }
         let Ok(seen) = self.etcd.look().await else { return false };

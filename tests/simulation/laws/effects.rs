@@ -247,7 +247,10 @@ impl Judge {
             return true;
         }
         self.require(
-            can_lose >= 0 || plan.limits.allow_outage,
+            can_lose >= 0
+                || plan.limits.allow_outage
+                || (plan.allows_outage()
+                    && plan.base.voters().count().max(plan.topology.voters().count()) < 3),
             Law::NoDisaster,
             format_args!("{what} ends the quorum"),
         );

@@ -223,6 +223,7 @@ impl RealLife {
             Policy::Backup => ", backupDir: backups",
             Policy::WipeRemoved => ", wipeRemoved: true",
             Policy::SyncSettings => ", syncSettings: true",
+            Policy::AllowOutage => ", allowOutage: true",
             Policy::Refresh => unreachable!("real servers have no ssh"),
             Policy::RemoveFailedJoins => ", onFailedJoin: remove",
         });

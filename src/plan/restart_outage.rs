@@ -1,0 +1,28 @@
+//! `policy.allowOutage`: a cluster that is meant to have one or two voters may restart them, which stops its writes.
+
+use crate::cluster::op::Op;
+use crate::evidence::recording::Recording;
+use crate::plan::Plan;
+use crate::plan::request::Request;
+use crate::topology::Topology;
+
+/// Whether the policy applies. A larger cluster may inherit it, and is small only on its way to or from three voters.
+pub(super) fn is_allowed(topology: &Topology, seen: &Recording, request: &Request) -> bool {
+    let begun = seen.evidence.intent.iter().map(|intent| &intent.base);
+    request.allows_restart_outage
+        && !request.allow_outage
+        && request.change().is_some_and(|change| !change.reboots)
+        && topology.voters().count() < 3
+        && begun.chain([&seen.live]).all(|cluster| cluster.voters().count() < 3)
+}
+
+/// Whether a step needs the permission. Only then do the plan and its id have it.
+pub(super) fn is_needed(plan: &Plan) -> bool {
+    plan.steps.iter().zip(plan.stages.iter().zip(plan.stages.iter().skip(1))).any(
+        |(step, (before, after))| {
+            matches!(step.op(), Op::Restart { .. })
+                && before.standing().has_quorum()
+                && !before.lowest(&step.action, after).has_quorum()
+        },
+    )
+}
