@@ -139,9 +139,13 @@ impl Invocation {
             }
             for value in parsed.get_raw(id.as_str()).into_iter().flatten() {
                 let value = value.to_string_lossy();
-                let name = value.split(':').next().unwrap_or_default();
                 words.extend(flag.clone());
-                words.push(if id == "user" { name.to_owned() } else { value.into_owned() });
+                words.push(match id.as_str() {
+                    "user" => value.split(':').next().unwrap_or_default().to_owned(),
+                    // The ids may come one on each line, and a printed command must stay on one.
+                    "expect" => value.split_whitespace().collect::<Vec<_>>().join(","),
+                    _ => value.into_owned(),
+                });
             }
         }
         words

@@ -111,7 +111,10 @@ fn step_number(text: &str) -> Result<usize, String> {
 
 /// An empty variable in a script must not turn the check off, and a plan's own id is easily taken for this one.
 fn change_ids(text: &str) -> Result<ChangeIds, String> {
-    let ids = text.split([',', ' ', '\n']).filter(|id| !id.is_empty()).map(str::to_ascii_lowercase);
+    let ids = text
+        .split([',', ' ', '\t', '\r', '\n'])
+        .filter(|id| !id.is_empty())
+        .map(str::to_ascii_lowercase);
     let ids: Vec<_> = ids.collect();
     let is_id =
         |id: &String| id.len() == CHANGE_ID_LENGTH && id.chars().all(|it| it.is_ascii_hexdigit());
