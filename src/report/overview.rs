@@ -9,7 +9,7 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::text::Text;
 use crate::plan::Summary;
 use crate::report::overview::pattern::Names;
-use crate::report::plan::{CLUSTER, FILE, NO_CHANGES, outage};
+use crate::report::plan::{CLUSTER, FILE, NO_CHANGES, STOPS_WRITES, outage};
 use crate::report::status::problems;
 use crate::report::{
     Cell, Column, Depth, PlanView, Planned, Reader, Report, Row, Section, Sign, code, counted,
@@ -22,7 +22,7 @@ pub(super) use group::Group;
 /// How much of a name or a message a row shows, in bytes. The report below the table has all of it.
 const CELL: usize = 100;
 
-/// Up to this many clusters each show their own members that come and go.
+/// From this many destroyed members on, the headline only counts them.
 const FEW: usize = 5;
 
 pub(super) struct Overview {
@@ -94,8 +94,8 @@ impl Overview {
         counted(self.clusters().count(), "cluster")
     }
 
-    /// `1 refused, 2 with changes. Destroys infra2 of prod. Can lose 1 voter at worst.` It is `No changes.` only if that is
-    /// all there is to say.
+    /// `1 refused, 2 with changes. Destroys infra2 of prod. Every step tolerates one failure.` It is `No changes.` only if
+    /// that is all there is to say.
     pub(super) fn headline(&self) -> Text {
         if self.groups.iter().all(Group::is_unchanged) {
             return NO_CHANGES.into();
@@ -120,10 +120,10 @@ impl Overview {
         };
         match changed.iter().map(|cluster| cluster.summary.min_can_lose).min() {
             None => format!("{counts}."),
-            Some(..0) => format!("{counts}. {destroys}. Stops all writes for a while."),
-            Some(least) => {
-                format!("{counts}. {destroys}. Can lose {} at worst.", counted(least, "voter"))
-            }
+            Some(..0) => format!("{counts}. {destroys}. {STOPS_WRITES}"),
+            Some(0) => format!("{counts}. {destroys}. Some steps tolerate no failure."),
+            Some(1) => format!("{counts}. {destroys}. Every step tolerates one failure."),
+            Some(least) => format!("{counts}. {destroys}. Every step tolerates {least} failures."),
         }
         .into()
     }
@@ -143,10 +143,19 @@ impl Overview {
 /// The table for rows from [`Cluster::row`]: what would stop a rollout, and then the others in its order.
 pub(super) fn table(mut rows: Vec<(&Cluster, Row)>) -> Section {
     rows.sort_by_key(|(cluster, _)| (cluster.outcome > Outcome::Down, cluster.position));
-    let rows = rows.into_iter().map(|(_, row)| row).collect();
+    let mut rows: Vec<_> = rows.into_iter().map(|(_, row)| row).collect();
     let [cluster, members] = ["cluster", "members"].map(Column::Text);
     let [order, can_lose, details] = ["order", "can lose", "details"].map(Column::Number);
-    let columns = vec![order, cluster, members, can_lose, details];
+    let mut columns = vec![order, cluster, members, can_lose, details];
+    if rows
+        .iter()
+        .all(|row| matches!(&*row.cells, [order, .., details] if order.text == details.text))
+    {
+        columns.pop();
+        for row in &mut rows {
+            row.cells.pop();
+        }
+    }
     Section { title: "Clusters", depth: Depth::Normal, columns, rows }
 }
 

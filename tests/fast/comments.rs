@@ -174,13 +174,16 @@ fn a_difference_in_substance_is_shown() {
 }
 
 #[test]
-fn a_few_clusters_each_show_who_comes_and_goes() {
-    let few = comment([REPLACEMENT; 5]);
-    assert!(
-        reports(&few) == 5 && few.contains("+ m4.s5 ") && few.contains("Destroys 5 members"),
-        "{few}"
-    );
-    assert_eq!(reports(&comment([REPLACEMENT; 6])), 1);
+fn two_identical_plans_are_shown_once_with_the_names_of_both() {
+    let two = comment([REPLACEMENT; 2]);
+    assert!(reports(&two) == 1 && two.contains("sites/s002.yaml  m4.s2, m3.s2"), "{two}");
+    assert!(comment([REPLACEMENT; 5]).contains("Destroys 5 members"));
+}
+
+#[test]
+fn the_table_has_no_column_that_repeats_the_order() {
+    assert!(!comment([REPLACEMENT, UPGRADE]).contains("| details |"));
+    assert!(comment([UPGRADE, REPLACEMENT]).contains("| details |"));
 }
 
 #[test]

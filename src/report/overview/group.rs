@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::report::overview::pattern::Pattern;
-use crate::report::overview::{Cluster, FEW, Outcome};
+use crate::report::overview::{Cluster, Outcome};
 use crate::report::plan::{CLUSTER, FILE};
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 
@@ -26,18 +26,14 @@ impl Group {
     /// Groups the clusters, in the order of each group's first cluster.
     pub(super) fn all(clusters: Vec<Cluster>) -> Vec<Self> {
         let (mut groups, mut known) = (Vec::<Self>::new(), BTreeMap::new());
-        let are_few = clusters.iter().filter(|it| it.outcome == Outcome::Changes).count() <= FEW;
         for cluster in clusters {
             let Cluster { report, names, outcome, .. } = &cluster;
             let plan = names.plan(report);
             // Where the findings are the result, clusters with different findings have nothing in common.
             let reasons = report.findings.iter().filter(|_| *outcome < Outcome::Changes);
             let reasons: BTreeSet<_> = reasons.map(|finding| names.finding(finding)).collect();
-            let alone = (are_few && cluster.summary.add + cluster.summary.destroy > 0)
-                .then_some(cluster.position);
-            let index = *known
-                .entry((cluster.rank(), plan.clone(), reasons, alone))
-                .or_insert(groups.len());
+            let index =
+                *known.entry((cluster.rank(), plan.clone(), reasons)).or_insert(groups.len());
             match groups.get_mut(index) {
                 Some(group) => group.clusters.push(cluster),
                 None => groups.push(Self { number: index + 1, clusters: vec![cluster], plan }),
