@@ -4,9 +4,8 @@ on: # without `paths`: a push that reverts a file must update the comment too
   pull_request: { types: [opened, reopened, synchronize, edited] } # `edited` is also a change of the base
   merge_group:
 permissions: {}
-concurrency:
-  group: etcd-plan-${{ github.ref }}
-  cancel-in-progress: true
+# No `cancel-in-progress`: `edited` starts a second run for the same commit, and a cancelled one can block the merge.
+concurrency: etcd-plan-${{ github.ref }}
 jobs:
   plan:
     # A fork gets no secrets, and no runner that reaches a cluster. Its check fails, because a skipped one counts as passed.
