@@ -51,6 +51,9 @@ run_manually() {
 }
 
 check_drift() {
+  # Drift on a host is only in a plan that reads the hosts.
+  local repair="the manual run"
+  [[ " ${flags[*]} " != *" --refresh "* ]] || repair+=" and the flag --refresh"
   run_on_files plan "$by_record" "${flags[@]}" --detailed-exitcode --write "markdown=$work/plan.md" --write "json=$work/plans.json"
   [ "$signals" = 0 ] || stop 130 "The job was cancelled while it was planning."
   [ ! -e "$work/plan.md" ] || summarize "$(<"$work/plan.md")"
@@ -60,7 +63,7 @@ check_drift() {
   fi
   case $etcdplan_exit in
   0) ;;
-  2) fail 2 "A cluster differs from its file, or an apply has left work. Correct the file, or apply it with the manual run." ;;
+  2) fail 2 "A cluster differs from its file, or an apply has left work. Correct the file, or apply it with $repair." ;;
   *) fail "$etcdplan_exit" "A cluster has no plan that can be applied: $(last_error)" ;;
   esac
   if has_finding W0430; then
@@ -107,7 +110,8 @@ describe_job() {
     --arg expectInput "$(forge_input expect)" --argjson reactionsChangeTime "$reactions_change_time" \
     --arg branch "$branch" --arg base "${base:-}" --argjson request "${request:-null}" \
     --arg requestCommit "$request_commit" --arg queue "$is_merge_queue" \
-    '$ARGS.named + {token: env.TOKEN, isMergeQueue: ($queue != "")}'
+    --argjson isResume "$is_resume" --arg resume "$(forge_how_to_resume)" \
+    '$ARGS.named + {token: env.TOKEN, isMergeQueue: ($queue != ""), howToResume: (($resume | select(. != "")) // null)}'
 }
 
 digest() { printf '%s\n' "$@" | git hash-object --stdin | cut -c -12; }

@@ -22,6 +22,17 @@ forge_begin() {
   if [[ $queue_branch =~ /pr-([0-9]+)-[0-9a-f]+$ ]]; then is_merge_queue=yes request=${BASH_REMATCH[1]}; fi
   branch=
   if [[ -z $request && $GITHUB_REF = refs/heads/* ]]; then branch=${GITHUB_REF#refs/heads/}; fi
+  [ "${GITHUB_EVENT_NAME:-}" = workflow_dispatch ] && is_resume=true || is_resume=false
+}
+
+# Prints how a person starts this workflow, or nothing if it has no trigger for that.
+forge_how_to_resume() {
+  local file=${GITHUB_WORKFLOW_REF:-}
+  file=${file%%@*}
+  file=${file##*/}
+  if grep -qsE '^[^#]*workflow_dispatch' "$GITHUB_WORKSPACE/.github/workflows/$file"; then
+    echo "choose \"Run workflow\" for $(code "$file")"
+  fi
 }
 
 # forge_end CODE: writes the summary and the outputs. Names are in JSON there, so none can begin a new line.

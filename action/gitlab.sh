@@ -19,7 +19,12 @@ forge_begin() {
   [ "${CI_MERGE_REQUEST_EVENT_TYPE:-}" = merge_train ] && is_merge_queue=yes || is_merge_queue=
   # A train's commit is a merge onto the cars before it.
   queue_branch=$request_target queue_base=
+  is_resume=false
+  # Without a push, GitLab's previous commit is all zeros.
+  if [ "${ETCDPLAN_CI_RESUME:-}" = true ]; then is_resume=true previous_commit=; fi
 }
+
+forge_how_to_resume() { [ -z "${ETCDPLAN_CI_RESUME:-}" ] || echo "start a new pipeline with the input $(code resume)"; }
 
 # GitLab has neither summaries nor outputs.
 forge_end() { :; }
@@ -35,10 +40,12 @@ forge_account() { api user | jq --raw-output .username; }
 
 forge_open_commit() { api "projects/$CI_PROJECT_ID/merge_requests/$1" | jq 'select(.state == "opened") | .sha'; }
 
-# A fast-forward merge has no merge commit.
+# A fast-forward merge has no merge commit. If a merge train or the automatic rebase made it, no field has its commit.
 forge_merges() {
-  api "projects/$CI_PROJECT_ID/repository/commits/$1/merge_requests" | jq '.[] | select(.state == "merged") |
-    {number: .iid, commit: .sha, result: (.merge_commit_sha // .squash_commit_sha // .sha), time: .merged_at}'
+  api "projects/$CI_PROJECT_ID/repository/commits/$1/merge_requests" |
+    jq --arg branch "${CI_MERGE_REQUEST_TARGET_BRANCH_NAME:-${CI_COMMIT_BRANCH:-}}" '.[] | select(.state == "merged") |
+      {number: .iid, commit: .sha, result: (.merge_commit_sha // .squash_commit_sha // .sha), time: .merged_at,
+        mayBeRebased: (.merge_commit_sha == null and (.target_branch // $branch) == $branch)}'
 }
 
 forge_comments() {

@@ -3,13 +3,14 @@
 //! ```text
 //! git ──────> the requests that have touched each file ─┐
 //! clusters ─> each plan, its health, its last change ───┼─ decide ─> for each cluster: pass, apply, or stop and say why
-//! comments ─> what was shown, and what is done ─────────┘
+//! comments ─> what was shown, is done, or has stopped ──┘
 //! ```
 //!
 //! Nothing is replayed. Every run compares what is wanted with what is there, so a run that was dropped, or a result
-//! that was not written, is no special case. `docs/ci.md` has the five invariants, and `tests/fast/rollouts.rs` explores
+//! that was not written, is no special case. `docs/ci.md` has the six invariants, and `tests/fast/rollouts.rs` explores
 //! them. Nothing here does I/O.
 
 pub(crate) mod comment;
 pub(crate) mod decision;
 pub(crate) mod footprint;
+pub(crate) mod stop;

@@ -9,6 +9,7 @@ spec:
     flags: { default: "", description: "Flags, such as --restart all, or --bootstrap" }
     expect: { default: "", description: "The id that the first run has printed. Leave it empty to see the plan" }
     apply-flags: { default: "", description: "Flags for only apply, such as --confirm-destroy NAME" }
+    resume: { type: boolean, default: false, description: "Resume a stopped rollout, instead of a manual run" }
 ---
 variables:
   ETCDPLAN_CI: /usr/local/share/etcdplan/ci/run # from the release archive, or in the image
@@ -16,6 +17,7 @@ variables:
   ETCDPLAN_CI_FLAGS: { value: "$[[ inputs.flags ]]", expand: false }
   ETCDPLAN_CI_EXPECT: { value: "$[[ inputs.expect ]]", expand: false }
   ETCDPLAN_CI_APPLY_FLAGS: { value: "$[[ inputs.apply-flags ]]", expand: false }
+  ETCDPLAN_CI_RESUME: "$[[ inputs.resume ]]"
 
 default:
   tags: [etcd-plan] # runners that reach the clusters, and have no sudo on the hosts
@@ -32,6 +34,7 @@ apply:
   rules:
     - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
       changes: [clusters/**/*] # must cover the files above, and every file that they extend
+    - if: $CI_PIPELINE_SOURCE == "web" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH && $ETCDPLAN_CI_RESUME == "true"
   tags: [etcd-apply] # protected runners
   environment: etcd
   resource_group: etcd
@@ -40,12 +43,15 @@ apply:
 drift:
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"
+  tags: [etcd-apply] # these may read the hosts; on `etcd-plan`, leave out --refresh
+  variables:
+    ETCDPLAN_CI_FLAGS: --refresh # also finds settings that were edited on a host; needs the `ssh` driver
   script: exec "$ETCDPLAN_CI" drift
 
 manual:
   stage: deploy
   rules:
-    - if: $CI_PIPELINE_SOURCE == "web" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+    - if: $CI_PIPELINE_SOURCE == "web" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH && $ETCDPLAN_CI_RESUME != "true"
   tags: [etcd-apply] # protected runners
   environment: etcd
   resource_group: etcd

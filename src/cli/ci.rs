@@ -1,9 +1,11 @@
 //! `etcdplan ci`: what the action's jobs decide and write. Its scripts only fetch and post, in `action/`.
 
+mod forecast;
 mod history;
 mod job;
 mod manual;
 mod merge;
+mod other_jobs;
 mod request;
 mod reviews;
 

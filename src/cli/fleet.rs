@@ -80,6 +80,22 @@ impl Fleet {
         }
     }
 
+    /// Warns if only their names put two `changing` clusters in order. A line of a written order is a choice, unless it
+    /// has every cluster.
+    pub(super) fn order_warning(
+        &self,
+        paths: &[PathBuf],
+        changing: &[&FleetFile],
+    ) -> Option<&'static str> {
+        let place = |file: &&FleetFile| match &self.order {
+            Some(order) => order.position(file),
+            None => paths.iter().position(|path| file.path.starts_with(path)),
+        };
+        let places = |files: &[&FleetFile]| files.iter().map(place).collect::<BTreeSet<_>>().len();
+        let is_chosen = self.order.is_some() && places(&self.clusters()) > 1;
+        (!is_chosen && places(changing) < changing.len()).then_some(order::BY_NAME)
+    }
+
     /// The files that are not shared. An invalid file may be a cluster's, so it is among them.
     pub(super) fn clusters(&self) -> Vec<&FleetFile> {
         let is_cluster = |file: &&FleetFile| match file.contents {

@@ -48,6 +48,12 @@ impl Row {
             Cause::Unreviewed => "no comment of a merged request shows its plan".to_owned(),
             Cause::Changed => "it or its file has changed since the review".to_owned(),
             Cause::FailedBefore => "its apply has failed in another run".to_owned(),
+            Cause::Stopped => {
+                "an earlier run began this rollout, and failed or was cancelled".to_owned()
+            }
+            Cause::Undone => {
+                "it lost its change before any run saw it healthy with that change".to_owned()
+            }
             Cause::Outdated => "a newer commit has changed it, or a cluster before it".to_owned(),
             Cause::Unseen | Cause::Refused | Cause::Failed | Cause::Unwell => {
                 self.trouble.as_ref().map_or("its change is not complete".to_owned(), words)
@@ -63,7 +69,7 @@ impl Row {
             .differs
             .then(|| "it differs from its file, and no reviewed change waits".to_owned());
         let what = differs.or_else(|| self.trouble.as_ref().map(words));
-        what.filter(|_| matches!(self.verdict, Verdict::Pass | Verdict::Done))
+        what.filter(|_| self.verdict.is_settled())
     }
 }
 
@@ -74,8 +80,7 @@ pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
     };
     let is_new = |file: &&String| !earlier.contains(file);
     let turns = || rows.iter().filter_map(|row| Some((&row.file, row.turn.as_ref()?)));
-    let had_nothing =
-        |row: &Row| row.verdict == Verdict::Done && !row.has_applied() && !row.differs;
+    let had_nothing = |row: &Row| row.verdict == Verdict::Done && !row.has_applied();
     let lists: [(&str, Vec<&String>); 4] = [
         ("Its steps that are not done", turns().flat_map(|(_, turn)| &turn.steps_left).collect()),
         ("Applied", earlier.iter().chain(files(Row::has_applied).filter(is_new)).collect()),
@@ -136,11 +141,10 @@ fn words(text: &Text) -> String {
 /// The table of several clusters, and what their plans come to.
 pub(crate) fn overview(files: &[Planned]) -> String {
     let overview = Overview::new(files, Reader::Operator);
-    let mut clusters =
-        overview::table(overview.clusters().map(|it| (it, it.row(Some(0)))).collect());
-    // The plans above have no numbers.
-    clusters.columns.pop();
-    clusters.rows.iter_mut().for_each(|row| drop(row.cells.pop()));
+    // The plans above are in the order of the rollout.
+    let clusters = overview::table(
+        overview.clusters().map(|it| (it, it.row(Some(it.position + 1)))).collect(),
+    );
     let headline = paragraph("", STRONG, &overview.headline());
     format!("\n{}\n\n{}\n", table(&clusters, Depth::Normal).join("\n"), headline.join("\n"))
 }

@@ -4,22 +4,26 @@
 //! <!-- etcdplan:review name=DIGEST commit=COMMIT -->   the last commit of the request, when it was planned
 //! <!-- etcdplan:written TIME -->                       only on GitLab: when the plan was written
 //! <!-- etcdplan:v1 file=FILE change=ID -->             one line for each cluster, as `plan` writes it
-//! <!-- etcdplan:shown changes=1,3 1=STAMP,FOOTPRINT -->
+//! <!-- etcdplan:shown changes=1,3 resumes=17 1=STAMP,FOOTPRINT m1=MEMBERS -->
 //! the results that are failures, the plans, and the other results
 //! ```
 //!
-//! Each job that applies has one result: a marker, and the lines of a quotation. The numbers are positions of clusters.
-//!
-//! ```text
-//! <!-- etcdplan:result files=DIGEST state=STATE run=RUN stopped=RUN,RUN applied=1,2 unchanged=3 -->
-//! ```
+//! The numbers are positions of clusters, except in `resumes`, which names the pull requests whose stopped rollouts the
+//! merge resumes.
+
+mod results;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
 use crate::rollout::decision::{Review, Shown};
 use crate::rollout::footprint::Footprint;
+
+use results::JobResult;
+pub(crate) use results::{OUTSIDE, State, Update};
 
 const REVIEW: &str = "<!-- etcdplan:review ";
 const WRITTEN: &str = "<!-- etcdplan:written ";
@@ -42,36 +46,6 @@ pub struct Comment {
     markers: Vec<String>,
     plans: String,
     results: Vec<JobResult>,
-}
-
-#[derive(Clone, Debug)]
-struct JobResult {
-    marker: String,
-    text: String,
-}
-
-/// What a job writes into a comment.
-#[derive(Debug)]
-pub(crate) struct Update<'a> {
-    /// The digest of the job's `files`.
-    pub job: &'a str,
-    pub run: &'a str,
-    pub state: State,
-    pub applied: BTreeSet<usize>,
-    /// The other clusters that are done.
-    pub unchanged: BTreeSet<usize>,
-    pub text: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
-#[strum(serialize_all = "lowercase")]
-pub(crate) enum State {
-    Started,
-    Failed,
-    /// The job has ended well, and the request's changes were made by a rollout.
-    Applied,
-    /// The job has ended well, and had nothing to apply.
-    Finished,
 }
 
 impl Comment {
@@ -115,17 +89,20 @@ impl Comment {
             .filter_map(|(position, line)| Some((position, decoded(word(line, "file")?))))
     }
 
-    /// What it has of the cluster at this position, for the job with these `files` in this run.
-    pub fn review(&self, position: usize, job: &str, run: &str) -> Review {
-        let own = self.result_of(job).map(JobResult::stopped_runs).unwrap_or_default();
+    /// What it has of the cluster at this position.
+    pub fn review(&self, position: usize) -> Review {
         let with_health = self.results.iter().filter(|it| word(&it.marker, "down").is_some());
         Review {
             shown: self.shown(position),
             is_done: self.results.iter().any(|result| result.has_done(position)),
-            has_stopped_this_run: own.contains(run),
+            is_used_up: self
+                .results
+                .iter()
+                .any(|it| list::<usize>(&it.marker, "used").contains(&position)),
             down_before: with_health
                 .map(|it| list(&it.marker, "down"))
                 .reduce(|all, own| &all | &own),
+            ..Review::default()
         }
     }
 
@@ -136,7 +113,7 @@ impl Comment {
 
     /// The last plan that it has shown, even if a later one has failed.
     pub(crate) fn last_shown(&self, position: usize) -> Option<Shown> {
-        let marker = self.markers.iter().find(|line| line.starts_with(SHOWN));
+        let marker = self.shown_marker();
         let is_change =
             marker.is_none_or(|marker| list::<usize>(marker, "changes").contains(&position));
         let details =
@@ -145,20 +122,43 @@ impl Comment {
         let footprint = details.and_then(|(_, footprint)| Footprint::parse(footprint));
         let id =
             self.id(position).or(footprint.as_ref().map(|it| it.topology.as_str()))?.to_owned();
-        Some(Shown { id, is_change, footprint, stamp })
+        let members = marker.and_then(|it| word(it, &format!("m{position}"))).map(str::to_owned);
+        Some(Shown { id, is_change, footprint, stamp, members })
+    }
+
+    /// Whether it has told its reviewers that the merge resumes the rollout of this pull request.
+    pub(crate) fn resumes(&self, request: u64) -> bool {
+        self.commit.is_some()
+            && self.shown_marker().is_some_and(|it| list::<u64>(it, "resumes").contains(&request))
+    }
+
+    /// Gives a position to a cluster that the `plan` job has not listed, so that it can be recorded as done.
+    pub(crate) fn add_file(&mut self, file: &str) -> usize {
+        self.markers
+            .push(format!("{CLUSTER}file={} -->", utf8_percent_encode(file, NON_ALPHANUMERIC)));
+        self.clusters().count()
     }
 
     /// Adds what the ids cover, as far as there is room.
-    pub(crate) fn set_shown(&mut self, all: &[(usize, Shown)]) {
+    pub(crate) fn set_shown(&mut self, all: &[(usize, Shown)], resumes: &BTreeSet<u64>) {
         let changes = all.iter().filter(|(_, shown)| shown.is_change).map(|(position, _)| position);
         let mut marker = format!("{SHOWN}changes={} ", joined(changes));
+        marker.extend((!resumes.is_empty()).then(|| format!("resumes={} ", joined(resumes))));
         let room = LIMIT.saturating_sub(self.to_string().len());
-        for (position, Shown { footprint, stamp, .. }) in all {
-            let stamp = stamp.as_deref().unwrap_or_default();
-            let details = footprint.as_ref().map(|it| format!("{position}={stamp},{it} "));
+        for (position, Shown { footprint, stamp, members, .. }) in all {
+            let [stamp, members] = [stamp, members].map(|it| it.as_deref().unwrap_or_default());
+            let details = footprint
+                .as_ref()
+                .map(|it| format!("{position}={stamp},{it} m{position}={members} "));
             marker.extend(details.filter(|details| marker.len() + details.len() <= room));
         }
         self.markers.push(marker + "-->");
+    }
+
+    /// Adds a sentence to the heading.
+    pub(crate) fn extend_heading(&mut self, sentence: &str) {
+        let end = self.plans.find('\n').unwrap_or(self.plans.len());
+        self.plans.insert_str(end, &format!(" {sentence}"));
     }
 
     /// Puts text below the heading.
@@ -167,44 +167,8 @@ impl Comment {
         self.plans.insert_str(end, &format!("\n{note}\n"));
     }
 
-    pub(crate) const fn has_result(&self) -> bool {
-        !self.results.is_empty()
-    }
-
-    /// The text of a job's result, unless that job has ended well.
-    pub(crate) fn unfinished_result(&self, job: &str) -> Option<&str> {
-        self.result_of(job).filter(|result| !result.has_ended_well()).map(|it| it.text.as_str())
-    }
-
-    /// The clusters that a job has applied.
-    pub(crate) fn applied(&self, job: &str) -> BTreeSet<usize> {
-        self.result_of(job).map(|result| list(&result.marker, "applied")).unwrap_or_default()
-    }
-
-    /// Replaces a job's result, and keeps all that this has recorded.
-    pub(crate) fn update(&mut self, update: Update<'_>) {
-        let Update { job, run, state, mut applied, mut unchanged, text } = update;
-        let is_done = |position: &usize| self.results.iter().any(|it| it.has_done(*position));
-        let earlier = self.result_of(job);
-        let mut stopped = earlier.map(JobResult::stopped_runs).unwrap_or_default();
-        stopped.extend(matches!(state, State::Started | State::Failed).then(|| run.to_owned()));
-        applied.extend(self.applied(job).into_iter().filter(is_done));
-        unchanged.extend((1..=self.clusters().count()).filter(is_done));
-        let down = earlier.and_then(|earlier| word(&earlier.marker, "down"));
-        let marker = format!(
-            "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} -->",
-            down.map(|down| format!("down={down} ")).unwrap_or_default(),
-            joined(&stopped),
-            joined(&applied),
-            joined(&unchanged - &applied),
-        );
-        // Once all is done, the failure of a job that had other `files` is no longer true.
-        let is_over = (&applied | &unchanged).len() == self.clusters().count();
-        let is_kept = |result: &JobResult| {
-            word(&result.marker, "files") != Some(job) && (!is_over || result.has_ended_well())
-        };
-        self.results.retain(is_kept);
-        self.results.push(JobResult { marker, text });
+    fn shown_marker(&self) -> Option<&String> {
+        self.markers.iter().find(|line| line.starts_with(SHOWN))
     }
 
     fn id(&self, position: usize) -> Option<&str> {
@@ -213,37 +177,6 @@ impl Comment {
 
     fn clusters(&self) -> impl Iterator<Item = &String> {
         self.markers.iter().filter(|line| line.starts_with(CLUSTER))
-    }
-
-    fn result_of(&self, job: &str) -> Option<&JobResult> {
-        self.results.iter().find(|result| word(&result.marker, "files") == Some(job))
-    }
-}
-
-impl JobResult {
-    fn has_ended_well(&self) -> bool {
-        matches!(word(&self.marker, "state"), Some("applied" | "finished"))
-    }
-
-    fn stopped_runs(&self) -> BTreeSet<String> {
-        let own = word(&self.marker, "run").filter(|_| !self.has_ended_well()).map(str::to_owned);
-        list(&self.marker, "stopped").into_iter().chain(own).collect()
-    }
-
-    fn has_done(&self, position: usize) -> bool {
-        let has = |key| word(&self.marker, key).is_some();
-        // etcdplan 0.2 has no lists.
-        if !has("stopped") && !has("down") {
-            return self.has_ended_well();
-        }
-        let lists = ["applied", "unchanged", "unmade", "withdrawn"];
-        let mut done: BTreeSet<usize> =
-            lists.iter().flat_map(|key| list(&self.marker, key)).collect();
-        // etcdplan 0.3 also lists the cluster that was changed, and then was not well.
-        if !has("stopped") && self.text.contains("**Stopped after**") {
-            done.pop_last();
-        }
-        done.contains(&position)
     }
 }
 
@@ -277,7 +210,7 @@ fn joined(items: impl IntoIterator<Item: ToString>) -> String {
 
 /// Before a name is percent-encoded, its control characters are spelt out, such as `\u{a}` for a line break.
 fn decoded(word: &str) -> String {
-    let text = percent_encoding::percent_decode_str(word).decode_utf8_lossy();
+    let text = percent_decode_str(word).decode_utf8_lossy();
     let mut parts = text.split("\\u{");
     let start = parts.next().unwrap_or_default().to_owned();
     parts.fold(start, |name, part| {

@@ -28,6 +28,8 @@ pub struct Seen {
     pub need: Need,
     /// The footprint of that plan.
     pub footprint: Footprint,
+    /// A digest of its member list.
+    pub members: String,
     /// Whether it has a quorum, no alarm, and no members that are known to hold different data.
     pub is_sound: bool,
     /// The members that do not serve.
@@ -49,15 +51,23 @@ pub enum Need {
     Refused,
 }
 
-/// What a request's comment has of a cluster.
+/// What a pull request's comment has of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Review {
+    /// `None`: it is a direct push, or a pull request that no job has commented on.
+    pub request: Option<u64>,
+    /// How many commits are newer than its merge.
+    pub age: usize,
     /// `None`: there is no comment, or it does not show a whole plan for this cluster.
     pub shown: Option<Shown>,
-    /// Whether a run has found the cluster changed and well.
+    /// Whether a run has seen the cluster match its file and be healthy.
     pub is_done: bool,
-    /// Whether an earlier attempt of this run has stopped, so that somebody has repeated it on purpose.
-    pub has_stopped_this_run: bool,
+    /// Whether a run has recorded that the change was applied. The cluster remembers only its last change.
+    pub is_used_up: bool,
+    /// If the pull request's rollout has stopped: how many commits are known to be newer than the stop.
+    pub stop_age: Option<usize>,
+    /// Whether a person has started or repeated this run to resume that rollout.
+    pub is_resumed: bool,
     /// The members that were down before a rollout of etcdplan 0.3, which has left no such record in the cluster.
     pub down_before: Option<BTreeSet<MemberId>>,
 }
@@ -73,14 +83,16 @@ pub struct Shown {
     pub footprint: Option<Footprint>,
     /// The [`LastChange::stamp`] of the cluster then, if that is known.
     pub stamp: Option<String>,
+    /// The [`Seen::members`] then, if that is known.
+    pub members: Option<String>,
 }
 
 /// What a run does with a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// No review is open. A difference is drift.
+    /// It has no change to get, and holds nothing back. A difference is drift.
     Pass,
-    /// The open reviews are used up. A difference is drift.
+    /// It matches its file and is healthy, which closes its reviews.
     Done,
     /// It gets its reviewed change.
     Apply,
@@ -105,74 +117,131 @@ pub enum Cause {
     Failed,
     /// The apply of another run has failed, and nobody has asked for another attempt.
     FailedBefore,
-    /// It has not been well since its change.
+    /// The rollout of its change has stopped, and nobody has resumed it.
+    Stopped,
+    /// It got its change, and lost it again before a run saw it healthy.
+    Undone,
+    /// It has not been healthy since its change.
     Unwell,
     /// A newer commit has touched it, or a cluster before it.
     Outdated,
 }
 
-/// The verdicts for the clusters of a job, in their order. After an apply, the job decides again.
-pub fn decide(targets: &[Target]) -> Vec<Verdict> {
+/// The verdicts for the clusters of a job, in their order. After an apply, the job decides again. `later` has the
+/// clusters of the jobs after it, which it cannot see.
+pub fn decide(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
     let (mut is_held, mut is_outdated) = (false, false);
     let mut verdicts = Vec::new();
-    for target in targets {
+    for (target, own) in targets.iter().zip(own_verdicts(targets, later)) {
         is_outdated |= target.is_outdated;
-        let own = target.verdict();
-        let is_settled = matches!(own, Verdict::Pass | Verdict::Done);
         verdicts.push(match own {
-            _ if is_settled => own,
+            _ if own.is_settled() => own,
             _ if is_held => Verdict::Wait,
             _ if is_outdated => Verdict::Stop(Cause::Outdated),
             _ => own,
         });
-        is_held |= !is_settled;
+        is_held |= !own.is_settled();
     }
     verdicts
 }
 
+/// The verdict that each cluster gets in its turn, if main has no newer commit.
+pub fn own_verdicts(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
+    let mut awaited: BTreeSet<_> = later.iter().flat_map(Target::awaited_requests).collect();
+    let mut verdicts = Vec::new();
+    for target in targets.iter().rev() {
+        let mut requests = target.open_reviews().filter_map(|review| review.request);
+        verdicts.push(target.verdict(requests.any(|request| awaited.contains(&request))));
+        awaited.extend(target.awaited_requests());
+    }
+    verdicts.reverse();
+    verdicts
+}
+
+impl Verdict {
+    /// Whether the run gets past the cluster without an apply.
+    pub const fn is_settled(self) -> bool {
+        matches!(self, Self::Pass | Self::Done)
+    }
+}
+
 impl Target {
-    /// The verdict if it were the only cluster, and main had no newer commit.
-    pub fn verdict(&self) -> Verdict {
-        let is_unproven = self.open_reviews().any(Review::is_change);
-        let Some(newest) = self.open_reviews().next().filter(|_| is_unproven || self.is_in_push)
-        else {
+    /// It `is_canary` if a later cluster waits for a pull request that has also touched this one.
+    pub(crate) fn verdict(&self, is_canary: bool) -> Verdict {
+        let is_unproven = is_canary || self.open_reviews().any(Review::is_change);
+        let is_due = is_unproven || self.is_in_push;
+        let has_comment = self.open_reviews().any(|review| review.request.is_some());
+        let Some(newest) = self.open_reviews().next().filter(|_| is_due || has_comment) else {
             return Verdict::Pass;
         };
+        let stop_if = |stops, cause| if stops { Verdict::Stop(cause) } else { Verdict::Pass };
         let seen = match &self.seen {
             _ if self.has_failed => return Verdict::Stop(Cause::Failed),
             Some(seen) => seen,
-            None => return Verdict::Stop(Cause::Unseen),
+            None => return stop_if(is_due, Cause::Unseen),
         };
-        let is_wanted = self.waits() || (self.is_in_push && !seen.has_used_up(newest));
-        if seen.need == Need::Nothing || !is_wanted {
-            let is_well = seen.is_sound && self.lost_members().is_empty();
-            return if is_well { Verdict::Done } else { Verdict::Stop(Cause::Unwell) };
-        }
-        let may_retry = self.is_in_push || newest.has_stopped_this_run;
-        match &newest.shown {
-            None => Verdict::Stop(Cause::Unreviewed),
-            Some(_) if seen.need == Need::Refused => Verdict::Stop(Cause::Refused),
-            Some(shown) if !shown.covers(seen) => Verdict::Stop(Cause::Changed),
-            Some(shown) if seen.has_begun(shown) && !may_retry => {
-                Verdict::Stop(Cause::FailedBefore)
+        let is_healthy = seen.is_sound && self.lost_members().is_empty();
+        let is_wanted =
+            self.waits() || ((self.is_in_push || is_canary) && !self.has_used_up(newest));
+        match seen.need {
+            Need::Nothing if is_healthy => Verdict::Done,
+            Need::Nothing => {
+                stop_if(is_unproven || (self.is_in_push && newest.shown.is_none()), Cause::Unwell)
             }
-            Some(_) => Verdict::Apply,
+            _ if is_wanted => self.objection(newest, seen).map_or(Verdict::Apply, Verdict::Stop),
+            _ if is_canary => Verdict::Stop(Cause::Undone),
+            _ => stop_if(is_unproven && !is_healthy, Cause::Unwell),
         }
+    }
+
+    /// Why it may not get the change that it needs.
+    fn objection(&self, newest: &Review, seen: &Seen) -> Option<Cause> {
+        let may_retry = self.is_in_push || newest.is_resumed;
+        match &newest.shown {
+            None => Some(Cause::Unreviewed),
+            Some(_) if seen.need == Need::Refused => Some(Cause::Refused),
+            Some(shown) if !shown.covers(seen) => Some(Cause::Changed),
+            Some(shown) if seen.has_begun(shown) && !may_retry => Some(Cause::FailedBefore),
+            Some(_) => self.stopped_review().map(|_| Cause::Stopped),
+        }
+    }
+
+    /// A review whose change waits for a person. A pull request that was merged after the stop has shown that change again.
+    pub(crate) fn stopped_review(&self) -> Option<&Review> {
+        let newest = self.reviews.first()?;
+        self.pending_reviews().find(|review| {
+            !review.is_resumed && review.stop_age.is_some_and(|age| age <= newest.age)
+        })
     }
 
     /// Whether a reviewed change has yet to be made. A later commit does not hide that, as its own plan may have
     /// been made without that change.
     pub fn waits(&self) -> bool {
-        let is_used_up = |review: &Review| self.seen.iter().any(|seen| seen.has_used_up(review));
-        self.open_reviews().any(|review| review.is_change() && !is_used_up(review))
+        self.pending_reviews().any(Review::is_change)
+    }
+
+    /// The pull requests whose changes an apply of this cluster would make.
+    pub fn awaited_requests(&self) -> impl Iterator<Item = u64> {
+        let may_get_change = self.reviews.first().is_some_and(Review::is_change)
+            && self.seen.as_ref().is_none_or(|seen| seen.need != Need::Nothing);
+        self.pending_reviews().filter(move |_| may_get_change).filter_map(|review| review.request)
+    }
+
+    /// Whether the change of this review has been applied.
+    pub fn has_used_up(&self, review: &Review) -> bool {
+        review.is_used_up || self.seen.iter().any(|seen| seen.has_used_up(review))
     }
 
     /// The members that are down, and were up before a change that an open review has led to.
     pub(crate) fn lost_members(&self) -> BTreeSet<MemberId> {
         let Some(seen) = &self.seen else { return BTreeSet::new() };
         let stamp = Some(LastChange::stamp(seen.last_change.as_ref()));
-        let mut shown = self.open_reviews().filter_map(|review| review.shown.as_ref());
-        if !shown.any(|shown| shown.is_change && shown.stamp != stamp) {
+        let has_led_to_change = |review: &Review| match &review.shown {
+            Some(shown) => shown.is_change && shown.stamp != stamp,
+            // A plan that was refused is applied in a manual run.
+            None => review.request.is_some() && seen.was_last_changed_to(&seen.footprint),
+        };
+        if !self.open_reviews().any(has_led_to_change) {
             return BTreeSet::new();
         }
         let recorded = seen.last_change.as_ref().map(|last| &last.down_before);
@@ -181,14 +250,21 @@ impl Target {
         before.map(|before| &seen.down - before).unwrap_or_default()
     }
 
-    /// Whether it matches its file and is well, so that no review could make a run stop there.
+    /// Whether it matches its file and is healthy, so that no review could make a run stop there.
     pub(crate) fn is_settled(&self) -> bool {
         let is_calm = |seen: &Seen| seen.need == Need::Nothing && seen.is_sound;
         self.seen.as_ref().is_some_and(|seen| is_calm(seen) && seen.down.is_empty())
     }
 
-    fn open_reviews(&self) -> impl Iterator<Item = &Review> {
+    pub(crate) fn open_reviews(&self) -> impl Iterator<Item = &Review> {
         self.reviews.iter().take_while(|review| !review.is_done)
+    }
+
+    /// The reviews whose change the cluster may lack, whether or not their plan was accepted.
+    fn pending_reviews(&self) -> impl Iterator<Item = &Review> {
+        self.open_reviews().filter(|review| {
+            (review.is_change() || review.shown.is_none()) && !self.has_used_up(review)
+        })
     }
 }
 
@@ -201,7 +277,11 @@ impl Seen {
         let mut topologies = shown.footprint.iter().chain([&self.footprint]);
         last.finished
             && shown.stamp.as_ref().is_some_and(|then| *then != LastChange::stamp(Some(last)))
-            && topologies.any(|footprint| last.topology.starts_with(&footprint.topology))
+            && topologies.any(|footprint| self.was_last_changed_to(footprint))
+    }
+
+    fn was_last_changed_to(&self, footprint: &Footprint) -> bool {
+        self.last_change.iter().any(|last| last.topology.starts_with(&footprint.topology))
     }
 
     fn has_begun(&self, shown: &Shown) -> bool {
@@ -210,7 +290,7 @@ impl Seen {
 }
 
 impl Review {
-    fn is_change(&self) -> bool {
+    pub(crate) fn is_change(&self) -> bool {
         self.shown.as_ref().is_some_and(|shown| shown.is_change)
     }
 }
@@ -227,9 +307,15 @@ impl Shown {
         }
     }
 
-    /// Whether a new plan of the same topology does more than this one. No diff of a file shows that to a reviewer.
+    /// Whether a new plan does more than this one, and the cluster may be the cause. No diff of a file shows that to a
+    /// reviewer.
     pub fn is_exceeded_by(&self, seen: &Seen) -> bool {
-        let is_same = |footprint: &Footprint| footprint.topology == seen.footprint.topology;
-        seen.need != Need::Refused && !self.covers(seen) && self.footprint.iter().all(is_same)
+        let is_same_cluster = self.members.as_ref() == Some(&seen.members)
+            && self.stamp.iter().all(|it| *it == LastChange::stamp(seen.last_change.as_ref()));
+        let is_explained = |then: &Footprint| {
+            then.topology != seen.footprint.topology
+                && (is_same_cluster || then.covers_effects_of(&seen.footprint))
+        };
+        seen.need != Need::Refused && !self.covers(seen) && !self.footprint.iter().any(is_explained)
     }
 }

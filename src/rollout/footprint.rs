@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::base::text::sha256;
+use crate::cluster::observation::Observation;
 use crate::evidence::reviewed_scope::{CHANGE_ID_LENGTH, Scope};
 
 /// The topology's digest is as long as an id. So an author cannot choose the effects, and short digests do for them.
@@ -25,9 +26,12 @@ pub struct Footprint {
 impl Footprint {
     /// Whether `rest` does nothing that this change does not do, and is no less safe, as in [`Scope::covers`].
     pub fn covers(&self, rest: &Self) -> bool {
-        self.topology == rest.topology
-            && self.effects.is_superset(&rest.effects)
-            && self.can_lose <= rest.can_lose
+        self.topology == rest.topology && self.covers_effects_of(rest)
+    }
+
+    /// The same, whatever their topologies.
+    pub(crate) fn covers_effects_of(&self, other: &Self) -> bool {
+        self.effects.is_superset(&other.effects) && self.can_lose <= other.can_lose
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
@@ -44,11 +48,10 @@ impl From<&Scope> for Footprint {
                 values.iter().map(move |old| json!((id, old)).to_string())
             });
         let effects = scope.effects.iter().cloned().chain(old_values);
-        let digest = |effect| sha256(json!((scope.cluster, effect)).to_string().as_bytes());
         Self {
             topology: scope.file.chars().take(CHANGE_ID_LENGTH).collect(),
             can_lose: scope.min_can_lose,
-            effects: effects.map(|it| digest(it).chars().take(EFFECT_LENGTH).collect()).collect(),
+            effects: effects.map(|it| short_digest(&json!((scope.cluster, it)))).collect(),
         }
     }
 }
@@ -58,4 +61,16 @@ impl fmt::Display for Footprint {
         write!(f, "{}:{}", self.topology, self.can_lose)?;
         self.effects.iter().try_for_each(|effect| write!(f, ":{effect}"))
     }
+}
+
+/// A word that differs whenever somebody has changed a member, or one has gone down.
+pub(crate) fn members_digest(live: &Observation) -> String {
+    let members = live.members.iter().map(|it| {
+        json!((it.id, &it.name, it.role, &it.peer_urls, &it.client_urls, it.version, it.quota))
+    });
+    short_digest(&members.collect())
+}
+
+fn short_digest(value: &Value) -> String {
+    sha256(value.to_string().as_bytes()).chars().take(EFFECT_LENGTH).collect()
 }

@@ -201,20 +201,35 @@ fn unfinished_reboots_and_changes_of_settings_are_continued() {
     }
 }
 
+fn released_comment(release: &Release, name: &str) -> etcdplan::internal::Comment {
+    let text = fs::read_to_string(release.folder().join(format!("comments/{name}.md"))).unwrap();
+    let comment = etcdplan::internal::Comment::parse(&text).unwrap();
+    assert_eq!(comment.to_string(), text);
+    comment
+}
+
+#[test]
+fn a_failure_of_an_earlier_release_is_a_stop() {
+    for release in ["e5c277f0", "2985948c"].map(Release) {
+        let stops = |name| released_comment(&release, name).stops(None, "13").len();
+        assert_eq!(["planned", "failed", "applied"].map(stops), [0, 1, 0]);
+    }
+}
+
 /// A pull request may be planned, merged and re-run under three different releases.
 #[test]
 fn the_action_reads_the_markers_and_the_result_of_a_comment() {
     let read = |name: &str| {
-        let file = Release("e5c277f0").folder().join(format!("comments/{name}.md"));
-        let text = fs::read_to_string(file).unwrap();
-        let comment = etcdplan::internal::Comment::parse(&text).unwrap();
-        assert_eq!(comment.to_string(), text);
+        let comment = released_comment(&Release("e5c277f0"), name);
         let lines = comment.files().map(|(position, file)| {
-            let review = comment.review(position, "6001cf3c8b88", "12");
+            let review = comment.review(position);
             let down: Vec<_> =
                 review.down_before.iter().flatten().map(ToString::to_string).collect();
-            let (id, done, stopped) =
-                (review.shown.unwrap().id, review.is_done, review.has_stopped_this_run);
+            let (id, done, stopped) = (
+                review.shown.unwrap().id,
+                review.is_done,
+                comment.has_stopped("6001cf3c8b88", "12"),
+            );
             format!("{file} {id} done={done} stopped={stopped} down={}", down.concat())
         });
         lines.collect::<Vec<_>>()
@@ -233,15 +248,12 @@ fn the_action_reads_the_markers_and_the_result_of_a_comment() {
 #[test]
 fn the_markers_of_a_rollout_are_read() {
     let read = |name: &str| {
-        let file = Release("2985948c").folder().join(format!("comments/{name}.md"));
-        let text = fs::read_to_string(file).unwrap();
-        let comment = etcdplan::internal::Comment::parse(&text).unwrap();
-        assert_eq!(comment.to_string(), text);
+        let comment = released_comment(&Release("2985948c"), name);
         let reviews = comment.files().map(|(position, _)| {
-            let review = comment.review(position, "6001cf3c8b88", "12");
+            let review = comment.review(position);
             let shown = review.shown.unwrap();
             assert!(shown.footprint.is_some() && shown.stamp.is_some());
-            (shown.is_change, review.is_done, review.has_stopped_this_run)
+            (shown.is_change, review.is_done, comment.has_stopped("6001cf3c8b88", "12"))
         });
         reviews.collect::<Vec<_>>()
     };

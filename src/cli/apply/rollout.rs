@@ -21,6 +21,7 @@ use crate::plan::document::Document;
 use crate::report;
 use crate::report::rollout::{Row, Turn};
 use crate::rollout::decision::{Cause, Need, Seen, Shown, Target, Verdict, decide};
+use crate::rollout::footprint::members_digest;
 use crate::safety::unfinished_apply;
 
 /// One cluster of a rollout.
@@ -49,6 +50,8 @@ pub(in crate::cli) struct Sighting {
 
 pub(in crate::cli) struct Rollout<'f> {
     pub stages: Vec<Stage<'f>>,
+    /// The clusters of later jobs, as far as they matter.
+    pub later: Vec<Target>,
     /// Where it has stopped, and why.
     pub stop: Option<(usize, Cause)>,
     /// How many clusters are behind it.
@@ -80,11 +83,15 @@ impl<'f> Rollout<'f> {
                 is_checked,
             }
         });
-        Ok(Self { stages: stages.collect(), stop: None, passed: 0 })
+        Ok(Self { stages: stages.collect(), later: Vec::new(), stop: None, passed: 0 })
     }
 
     pub(in crate::cli) fn verdicts(&self) -> Vec<Verdict> {
-        decide(&self.stages.iter().map(|stage| stage.target.clone()).collect::<Vec<_>>())
+        decide(&self.targets(), &self.later)
+    }
+
+    pub(in crate::cli) fn targets(&self) -> Vec<Target> {
+        self.stages.iter().map(|stage| stage.target.clone()).collect()
     }
 
     /// The next cluster with an open review. `None`: the rollout is over.
@@ -106,9 +113,7 @@ impl<'f> Rollout<'f> {
         let (index, verdict) = (self.passed, self.verdicts().get(self.passed).copied());
         let is_current = self.stages.iter().take(index + 1).all(|it| !it.target.is_outdated);
         let Some(stage) = self.stages.get_mut(index) else { return };
-        if verdict == Some(Verdict::Apply)
-            || (verdict == Some(Verdict::Done) && is_current && !stage.differs())
-        {
+        if verdict == Some(Verdict::Apply) || (verdict == Some(Verdict::Done) && is_current) {
             recorder.begin_turn(index);
             stage.apply(args, recorder, console);
             recorder.end_turn();
@@ -125,7 +130,7 @@ impl<'f> Rollout<'f> {
             file: stage.file.path.to_string_lossy().into_owned(),
             verdict: match self.stop {
                 Some((at, cause)) if at == index => Verdict::Stop(cause),
-                _ if matches!(verdict, Verdict::Pass | Verdict::Done) => verdict,
+                _ if verdict.is_settled() => verdict,
                 _ => Verdict::Wait,
             },
             differs: stage.differs(),
@@ -138,8 +143,7 @@ impl<'f> Rollout<'f> {
     pub(in crate::cli) fn exit(&self) -> Exit {
         let stop = self.stop.and_then(|(index, cause)| Some((self.stages.get(index)?, cause)));
         let Some((stage, cause)) = stop else {
-            let is_settled = |verdict: &Verdict| matches!(verdict, Verdict::Pass | Verdict::Done);
-            let is_cut_short = !self.verdicts().iter().all(is_settled);
+            let is_cut_short = !self.verdicts().into_iter().all(Verdict::is_settled);
             return if is_cut_short { Exit::Partial } else { Exit::Done };
         };
         let of_turn = stage.turn.as_ref().map(|turn| turn.exit).filter(|exit| *exit != Exit::Done);
@@ -148,8 +152,10 @@ impl<'f> Rollout<'f> {
                 stage.plan.as_ref().err().map_or(Exit::Refused, |why| Exit::after(why))
             }
             Cause::Refused | Cause::Unwell => Exit::Refused,
-            Cause::Unreviewed | Cause::Changed | Cause::Outdated => Exit::Stale,
-            Cause::Failed | Cause::FailedBefore => of_turn.unwrap_or(Exit::Partial),
+            Cause::Unreviewed | Cause::Changed | Cause::Undone | Cause::Outdated => Exit::Stale,
+            Cause::Failed | Cause::FailedBefore | Cause::Stopped => {
+                of_turn.unwrap_or(Exit::Partial)
+            }
         }
     }
 }
@@ -159,7 +165,8 @@ impl Stage<'_> {
     pub(in crate::cli) fn shown(&self) -> Option<Shown> {
         let (plan, seen) = self.plan.as_ref().ok().zip(self.target.seen.as_ref())?;
         let (id, footprint) = (plan.change_id()?.to_owned(), Some(seen.footprint.clone()));
-        Some(Shown { id, is_change: self.differs(), footprint, stamp: self.stamp.clone() })
+        let (stamp, members) = (self.stamp.clone(), Some(seen.members.clone()));
+        Some(Shown { id, is_change: self.differs(), footprint, stamp, members })
     }
 
     pub(in crate::cli) fn differs(&self) -> bool {
@@ -320,6 +327,7 @@ impl Sighting {
         };
         let is_sound = plan.base.takes_writes() && !self.has_different_data;
         let down = plan.base.down().collect();
-        Seen { need, footprint: (&scope).into(), is_sound, down, is_unfinished, last_change }
+        let (footprint, members) = ((&scope).into(), members_digest(&plan.base));
+        Seen { need, footprint, members, is_sound, down, is_unfinished, last_change }
     }
 }

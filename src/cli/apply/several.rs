@@ -74,6 +74,11 @@ pub(in crate::cli) fn survey<'f>(
     if files.len() > 1 {
         console.print(&rollout::overview(results.files()))?;
     }
+    let changing: Vec<_> =
+        rollout.stages.iter().filter(|it| it.differs()).map(|it| it.file).collect();
+    if let Some(warning) = fleet.order_warning(&args.file, &changing) {
+        console.note(format!("Warning: {warning}"));
+    }
     Ok(rollout)
 }
 
@@ -104,10 +109,11 @@ pub(in crate::cli) fn roll_out(
         let expected = args.expected_ids().find(is_its).or(args.expected_ids().nth(index));
         let id = expected.cloned().or_else(|| Some(stage.shown()?.id));
         // An earlier attempt may have made the change, and so the cluster must be as well as before that.
-        let shown = id.map(|id| Shown { id, is_change: true, footprint: None, stamp: None });
+        let shown =
+            id.map(|id| Shown { id, is_change: true, footprint: None, stamp: None, members: None });
         stage.target.reviews = vec![Review { shown, ..Review::default() }];
         stage.target.is_in_push = true;
-        let cause = match stage.target.verdict() {
+        let cause = match stage.target.verdict(false) {
             Verdict::Stop(Cause::Unreviewed) => Cause::Refused,
             Verdict::Stop(cause) if cause != Cause::Unwell => cause,
             _ => continue,

@@ -68,3 +68,18 @@ pub(super) fn touches<'h>(
         touch
     })
 }
+
+/// The path that a file has after these commits.
+pub(super) fn path_after(commits: &[Commit], path: PathBuf) -> PathBuf {
+    commits.iter().rev().fold(path, |path, commit| {
+        commit.renames.iter().find(|[old, _]| *old == path).map_or(path, |[_, new]| new.clone())
+    })
+}
+
+/// The files that differ between a commit and the checkout.
+pub(super) fn changed_since(job: &Job, commit: &str) -> Result<ChangedPaths, Finding> {
+    let diff = ["diff", "--name-only", "--relative", "--no-renames", "-z", commit, "HEAD", "--"];
+    let output = job.git(&diff.map(OsStr::new))?;
+    let names = output.split(|byte| *byte == 0).filter(|name| !name.is_empty());
+    Ok(ChangedPaths(names.map(|name| resolved(OsStr::from_bytes(name).as_ref())).collect()))
+}

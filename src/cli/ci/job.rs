@@ -13,7 +13,7 @@ use serde_json::json;
 
 use crate::base::finding::{Finding, code};
 use crate::cli::apply::rollout::Stage;
-use crate::cli::fleet::Fleet;
+use crate::cli::fleet::{Fleet, FleetFile};
 use crate::report::rollout::span;
 
 /// It comes on standard input, so that no hook inherits the token.
@@ -42,6 +42,11 @@ pub(super) struct Job {
     pub request: Option<u64>,
     pub request_commit: String,
     pub is_merge_queue: bool,
+    /// Whether a person has started the run, which resumes every stopped rollout.
+    #[serde(default)]
+    pub is_resume: bool,
+    /// How a person does that. `None`: this workflow can only be re-run.
+    pub how_to_resume: Option<String>,
 }
 
 /// A request that is merged.
@@ -52,6 +57,9 @@ pub(super) struct Merge {
     pub commit: String,
     /// The commit that its merge has moved the branch to.
     pub result: String,
+    /// Whether the forge may have rebased that commit, without naming the new one.
+    #[serde(default, rename = "mayBeRebased")]
+    pub may_be_rebased: bool,
     pub time: Time,
 }
 
@@ -133,10 +141,14 @@ impl Job {
         self.append("annotations", &format!("{level} {}", message.replace('\n', " ")));
     }
 
-    /// Workflows of earlier releases may name such a folder, so it is not refused. Returns the warning.
-    pub(super) fn warn_of_unknown_order(&self, fleet: &Fleet, paths: &[PathBuf]) -> Option<String> {
-        fleet.check_order_is_known(paths).err()?;
-        let words = "The subfolders are applied by name, so `prod` comes before `staging`. Write their order into `etcdplan-order.txt`.";
+    /// Workflows of earlier releases may have no order, so that is not refused. Returns the warning.
+    pub(super) fn warn_of_unknown_order(
+        &self,
+        fleet: &Fleet,
+        paths: &[PathBuf],
+        changing: &[&FleetFile],
+    ) -> Option<String> {
+        let words = fleet.order_warning(paths, changing)?;
         self.annotate("warning", words);
         Some(words.to_owned())
     }

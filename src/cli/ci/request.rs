@@ -8,29 +8,32 @@ use crate::base::text::sha256;
 use crate::cli::Exit;
 use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
 use crate::cli::args::{self, Format};
+use crate::cli::ci::forecast::Forecast;
 use crate::cli::ci::job::{Job, Posted};
-use crate::cli::ci::reviews::{Reviews, position_of};
+use crate::cli::ci::reviews::position_of;
 use crate::cli::console::Console;
 use crate::cli::fleet::{FileNames, Fleet};
 use crate::cli::plan::{self, OneFile};
-use crate::report::rollout::{alert, span, spans};
+use crate::report::rollout::{alert, spans};
 use crate::report::{failure, markdown};
 use crate::rollout::comment::Comment;
-use crate::rollout::decision::{Shown, Verdict};
+use crate::rollout::decision::Shown;
 use crate::topology::is_yaml;
 
 const NOTICE: &str = "<!-- etcdplan:notice ";
 
-/// How many waiting changes a comment lists.
-const WAITING: usize = 5;
-
 /// The plans of a request.
 struct Planned<'f> {
-    /// The clusters that it touches.
-    own: Vec<Stage<'f>>,
-    others: Vec<Stage<'f>>,
+    stages: Vec<Stage<'f>>,
     markdown: String,
     exit: Exit,
+}
+
+impl Planned<'_> {
+    /// The clusters that it touches.
+    fn own(&self) -> impl Iterator<Item = &Stage<'_>> + Clone {
+        self.stages.iter().filter(|stage| stage.target.is_in_push)
+    }
 }
 
 pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -44,14 +47,17 @@ pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit
     let mut planned = planned.unwrap_or_else(|why| {
         let file = args.file.first().cloned().unwrap_or_default();
         let markdown = markdown(&failure(&file.to_string_lossy(), &why));
-        Planned { own: Vec::new(), others: Vec::new(), markdown, exit: console.fail(&why) }
+        Planned { stages: Vec::new(), markdown, exit: console.fail(&why) }
     });
-    job.set_outputs(planned.own.iter());
+    job.set_outputs(planned.own());
     let objection = if job.is_merge_queue {
         job.summarize(&planned.markdown);
         check_queue(number, &planned, job)?
     } else {
-        comment_on(number, &mut planned, args, job, console)?
+        let forecast =
+            fleet.as_ref().ok().map(|it| Forecast::new(number, &planned.stages, it, job));
+        let forecast = forecast.transpose()?.unwrap_or_default();
+        comment_on(number, &mut planned, &forecast, args, job, console)?
     };
     if planned.exit != Exit::Done {
         job.annotate("error", "A cluster has no plan that can be applied. The comment says why.");
@@ -81,16 +87,19 @@ fn plan<'f>(
                 .await
         }
     };
-    let stages = Rollout::survey(fleet, &files, see)?.stages.into_iter();
-    let (own, others): (Vec<_>, _) =
-        stages.partition(|it| touched.iter().any(|file| file.path == it.file.path));
-    let plans = own.iter().map(|stage| stage.plan.clone()).collect();
+    let mut stages = Rollout::survey(fleet, &files, see)?.stages;
+    for stage in &mut stages {
+        stage.target.is_in_push = touched.iter().any(|file| file.path == stage.file.path);
+    }
+    let own = stages.iter().filter(|stage| stage.target.is_in_push);
+    let plans = own.clone().map(|stage| stage.plan.clone()).collect();
     let (results, exit) = plan::report(&touched, plans, names, args, console)?;
     let mut markdown = results.render(Format::Markdown, false, console);
-    if let Some(words) = job.warn_of_unknown_order(fleet, &args.file).filter(|_| !own.is_empty()) {
+    let changing: Vec<_> = own.filter(|stage| stage.differs()).map(|stage| stage.file).collect();
+    if let Some(words) = job.warn_of_unknown_order(fleet, &args.file, &changing) {
         markdown = format!("{markdown}\n{}\n", alert("WARNING", &[words]));
     }
-    Ok(Planned { own, others, markdown, exit })
+    Ok(Planned { stages, markdown, exit })
 }
 
 /// The queue may merge a request with others that it was not planned with.
@@ -106,7 +115,7 @@ fn check_queue(
         let shown = shown_in(&comment, stage).zip(stage.target.seen.as_ref());
         stage.differs() && !shown.is_some_and(|(shown, seen)| shown.covers(seen))
     };
-    Ok(named(planned.own.iter().filter(is_unshown)).map(|files| {
+    Ok(named(planned.own().filter(is_unshown)).map(|files| {
         let words = format!(
             "In the queue, {files} would get a change that the comment of {} {number} has not shown. Once the requests before it are merged, update its branch, and review the new plan.",
             job.noun
@@ -119,11 +128,12 @@ fn check_queue(
 fn comment_on(
     number: u64,
     planned: &mut Planned<'_>,
+    forecast: &Forecast,
     args: &args::Plan,
     job: &Job,
     console: Console,
 ) -> Result<Option<(String, Exit)>, Finding> {
-    let notes = [waiting(planned, job)?, deleted(planned, args, job)?];
+    let notes = [forecast.note(), deleted(planned, args, job)?];
     let mut posted = job.comments(number)?;
     let (id, earlier) = own_comment(&posted, job).map(|(it, comment)| (it.id, comment)).unzip();
     if planned.markdown.is_empty() {
@@ -139,16 +149,19 @@ fn comment_on(
         Some(&job.request_commit),
         &format!("{}\n{footer}", planned.markdown),
     );
+    if let Some(sentence) = forecast.heading(job) {
+        comment.extend_heading(&sentence);
+    }
     notes.iter().flatten().for_each(|note| comment.add_note(note));
     let earlier = earlier.unwrap_or_default();
     // A plan that fails keeps what was shown before it, or the next one would have nothing to be compared with.
-    let shown = planned.own.iter().filter_map(|stage| {
+    let shown = planned.own().filter_map(|stage| {
         let shown = stage
             .shown()
             .or_else(|| earlier.last_shown(position_of(&earlier, &stage.file.real_path)?));
         position_of(&comment, &stage.file.real_path).zip(shown)
     });
-    comment.set_shown(&shown.collect::<Vec<_>>());
+    comment.set_shown(&shown.collect::<Vec<_>>(), &forecast.resumes);
     job.summarize(&comment.to_string());
 
     // A job that is slow, or is repeated, must replace neither the plan of a newer commit nor the one that was merged.
@@ -162,7 +175,7 @@ fn comment_on(
         );
         return Ok(None);
     }
-    if let Some(notice) = notice(&planned.own, &earlier, &posted, job) {
+    if let Some(notice) = notice(planned, &earlier, &posted, job) {
         job.write(number, None, &notice)?;
         posted = job.comments(number)?;
     }
@@ -177,7 +190,7 @@ fn comment_on(
     let lacks_id = |stage: &&Stage<'_>| {
         stage.shown().is_some_and(|it| it.is_change) && shown_in(&comment, stage).is_none()
     };
-    if let Some(files) = named(planned.own.iter().filter(lacks_id)) {
+    if let Some(files) = named(planned.own().filter(lacks_id)) {
         let words = format!(
             "The comment has no room for the plan of {files}, so the merge would not apply it. Split the {}.",
             job.noun
@@ -188,7 +201,12 @@ fn comment_on(
 }
 
 /// An edit of the comment notifies nobody, and no forge dismisses an approval for it.
-fn notice(own: &[Stage<'_>], earlier: &Comment, posted: &[Posted], job: &Job) -> Option<String> {
+fn notice(
+    planned: &Planned<'_>,
+    earlier: &Comment,
+    posted: &[Posted],
+    job: &Job,
+) -> Option<String> {
     let is_same_commit = earlier.commit.as_ref() == Some(&job.request_commit);
     let does_more = |stage: &&Stage<'_>| {
         let Some(seen) =
@@ -202,15 +220,15 @@ fn notice(own: &[Stage<'_>], earlier: &Comment, posted: &[Posted], job: &Job) ->
             (is_same_commit || it.footprint.is_some()) && it.is_exceeded_by(seen)
         })
     };
-    let files = named(own.iter().filter(does_more))?;
-    let ids: String = own.iter().filter_map(|stage| Some(stage.shown()?.id)).collect();
+    let files = named(planned.own().filter(does_more))?;
+    let ids: String = planned.own().filter_map(|stage| Some(stage.shown()?.id)).collect();
     let marker = format!("{NOTICE}name={} plans={} -->", job.name, sha256(ids.as_bytes()));
     // An earlier attempt may have ended between the two comments.
     let planned_at = own_comment(posted, job).map(|(own, _)| own.updated);
     let is_posted =
         posted.iter().any(|it| it.body.starts_with(&marker) && Some(it.created) > planned_at);
     let words = format!(
-        "**The plan for {files} now does more,** although the topology is the same: the cluster has changed."
+        "**The plan for {files} now does more,** and the cluster has changed since the last plan. The diff of the files does not show that."
     );
     let way_on = format!(
         "Read the plan again. If you had approved this {}, approve it again, and then re-run the check.",
@@ -234,46 +252,6 @@ fn check_approvals(
     Ok(is_outdated.then(|| (words.to_owned(), Exit::Stale)))
 }
 
-/// The merged changes that the run after this request would apply, or stop at.
-fn waiting(planned: &mut Planned<'_>, job: &Job) -> Result<Option<String>, Finding> {
-    let (mut reviews, mut lines, mut applies) = (Reviews::new(job, &job.base)?, Vec::new(), false);
-    let others = planned.others.iter_mut().filter(|stage| !stage.target.is_settled());
-    let stages = planned.own.iter_mut().map(|it| (it, true)).chain(others.map(|it| (it, false)));
-    for (stage, is_own) in stages {
-        let found = reviews.of(stage.file)?;
-        let is_change = |shown: &Option<Shown>| shown.as_ref().is_some_and(|shown| shown.is_change);
-        let place =
-            found.iter().filter(|(it, _)| is_change(&it.shown)).find_map(|(_, place)| *place);
-        stage.target.reviews = found.into_iter().map(|(review, _)| review).collect();
-        let Some(request) = place.map(|place| format!("{}{}", job.sign, place.number)) else {
-            continue;
-        };
-        let what = match stage.target.verdict() {
-            _ if is_own && !stage.target.waits() => continue,
-            _ if is_own => format!(
-                "the plan here includes the change of {request}, which may still wait. If this request undoes a part of that change, plan again after its rollout"
-            ),
-            Verdict::Apply => format!("the next run also applies the change of {request}"),
-            Verdict::Stop(_) => format!(
-                "the rollout of {request} has not got past this cluster, which holds back all after it"
-            ),
-            Verdict::Pass | Verdict::Done | Verdict::Wait => continue,
-        };
-        applies |= stage.target.verdict() == Verdict::Apply;
-        lines.push((is_own, format!("- {}: {what}.", span(&stage.file.path.to_string_lossy()))));
-    }
-    lines.sort_by_key(|(is_own, _)| *is_own);
-    let more = lines
-        .len()
-        .checked_sub(WAITING + 1)
-        .map(|more| format!("- And {} more clusters.", more + 1));
-    let list: Vec<_> = lines.into_iter().take(WAITING).map(|(_, line)| line).chain(more).collect();
-    let matters = !list.is_empty() && (applies || !planned.own.is_empty());
-    Ok(matters.then(|| {
-        alert("IMPORTANT", &["**Merged changes that still wait**".to_owned(), list.join("\n")])
-    }))
-}
-
 /// A cluster still has a file if another one is planned for a member that the deleted file has.
 fn deleted(planned: &Planned<'_>, args: &args::Plan, job: &Job) -> Result<Option<String>, Finding> {
     let diff =
@@ -281,8 +259,7 @@ fn deleted(planned: &Planned<'_>, args: &args::Plan, job: &Job) -> Result<Option
     let diff = diff.split(' ').chain([&job.base, "HEAD", "--"]).map(OsStr::new);
     let names =
         job.git(&diff.chain(args.file.iter().map(|path| path.as_os_str())).collect::<Vec<_>>())?;
-    let members =
-        planned.own.iter().flat_map(|stage| &stage.plan).flat_map(|plan| &plan.base.members);
+    let members = planned.own().flat_map(|stage| &stage.plan).flat_map(|plan| &plan.base.members);
     let mut files = Vec::new();
     for name in names.split(|byte| *byte == 0).map(OsStr::from_bytes) {
         let file = name.to_string_lossy().into_owned();

@@ -1,7 +1,9 @@
 //! Finds the reviews of a cluster: the comments of the requests that have touched its file.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
 
 use crate::base::finding::Finding;
 use crate::cli::ci::history::{self, Commit};
@@ -9,8 +11,9 @@ use crate::cli::ci::job::{Job, Merge, Posted, Time};
 use crate::cli::fleet::{FleetFile, resolved};
 use crate::rollout::comment::Comment;
 use crate::rollout::decision::Review;
+use crate::rollout::stop::Stop;
 
-/// How many commits are asked about for one cluster. One that is older than its pipeline has no comment in any.
+/// How many commits without a comment are asked about for one cluster. One that is older than its pipeline has no comment in any.
 const DEPTH: usize = 8;
 
 /// The same for the commits of one rebase.
@@ -25,21 +28,40 @@ pub(super) struct Reviews<'j> {
     pub requests: BTreeMap<u64, Request>,
 }
 
-/// A merged request.
+/// A merged pull request.
 pub(super) struct Request {
-    pub merge: Merge,
+    merge: Merge,
+    /// How many commits are newer than its merge.
+    pub age: usize,
     /// The comment with the job's `name`, and its id.
     pub own: Option<(u64, Comment)>,
     /// The comments with other names.
-    pub others: Vec<Comment>,
+    pub others: Vec<(u64, Comment)>,
 }
 
 /// Where a review is.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct Place {
     pub number: u64,
-    /// The position of the cluster in the comment, if it has one.
-    pub position: Option<usize>,
+    /// The path that the cluster's file had then.
+    pub path: PathBuf,
+}
+
+/// The reviews of a cluster back to one that is done, the newest first. A direct push has no place.
+pub(super) type Found = Vec<(Review, Option<Place>)>;
+
+impl Request {
+    pub(super) fn comment(&self) -> Option<&Comment> {
+        self.own.as_ref().map(|(_, comment)| comment)
+    }
+
+    pub(super) fn comments(&self) -> impl Iterator<Item = &Comment> {
+        self.own.iter().chain(&self.others).map(|(_, comment)| comment)
+    }
+
+    pub(super) fn is_resumed_by(&self, job: &Job) -> bool {
+        job.is_resume || self.comment().is_some_and(|it| it.has_stopped(&job.files, &job.run))
+    }
 }
 
 impl<'j> Reviews<'j> {
@@ -48,22 +70,46 @@ impl<'j> Reviews<'j> {
         Ok(Self { job, commits, numbers: BTreeMap::new(), requests: BTreeMap::new() })
     }
 
-    /// The reviews of a cluster back to one that is done, the newest first. A direct push has no place.
-    pub(super) fn of(&mut self, file: &FleetFile) -> Result<Vec<(Review, Option<Place>)>, Finding> {
-        let touches = history::touches(&self.commits, file).take(DEPTH);
+    /// As the run after the merge of the job's pull request will find them, without that request's own review.
+    pub(super) fn after_merge(job: &'j Job) -> Result<Self, Finding> {
+        let mut reviews = Self::new(job, &job.base)?;
+        reviews.commits.insert(0, Commit::default());
+        Ok(reviews)
+    }
+
+    /// The reviews of one of the job's clusters.
+    pub(super) fn of(&mut self, file: &FleetFile) -> Result<Found, Finding> {
+        self.find(file, |request| request.comment().into_iter().collect())
+    }
+
+    /// The same for a cluster of another job, whose `name` is unknown.
+    pub(super) fn under_any_name(&mut self, file: &FleetFile) -> Result<Found, Finding> {
+        self.find(file, |request| request.comments().collect())
+    }
+
+    fn find(
+        &mut self,
+        file: &FleetFile,
+        comments: fn(&Request) -> Vec<&Comment>,
+    ) -> Result<Found, Finding> {
+        let touches = history::touches(&self.commits, file);
         let touches: Vec<_> = touches.map(|(index, path)| (index, path.to_owned())).collect();
-        let (mut all, mut last) = (Vec::new(), None);
+        let (mut all, mut last) = (Found::new(), None);
         for (index, path) in touches {
+            let misses = all.iter().filter(|(review, _)| review.request.is_none()).count();
+            if misses >= DEPTH && !self.is_known(index) {
+                continue;
+            }
             let number = self.request_of(index)?;
             if number.is_some() && number == last {
                 continue;
             }
             last = number;
-            let found = number.and_then(|number| self.review(number, &path));
-            let (review, place) =
-                found.map_or((Review::default(), None), |(it, place)| (it, Some(place)));
+            let request = number.and_then(|number| self.requests.get(&number));
+            let review =
+                request.map(|it| self.review(it, &comments(it), &path)).unwrap_or_default();
             let is_done = review.is_done;
-            all.push((review, place));
+            all.push((review, number.map(|number| Place { number, path })));
             if is_done {
                 break;
             }
@@ -81,7 +127,7 @@ impl<'j> Reviews<'j> {
         let last_touch = |file| Some((history::touches(&self.commits, file).next()?.0, file));
         let touched: BTreeMap<_, _> = files.iter().copied().filter_map(last_touch).collect();
         for (_, file) in touched.range(start..).take(DEPTH) {
-            let is_open = |review: &Review| !review.is_done && review.shown.is_some();
+            let is_open = |review: &Review| !review.is_done && review.request.is_some();
             if !self.of(file)?.first().is_some_and(|(review, _)| is_open(review)) {
                 break;
             }
@@ -89,10 +135,30 @@ impl<'j> Reviews<'j> {
         Ok(())
     }
 
-    /// Whether the request that has last touched this file was already asked about.
+    /// Whether a pull request that has touched this file was already asked about.
     pub(super) fn has_asked_about(&self, file: &FleetFile) -> bool {
-        let last = history::touches(&self.commits, file).next();
-        last.is_some_and(|(index, _)| self.numbers.get(&index).is_some_and(Option::is_some))
+        history::touches(&self.commits, file).any(|(index, _)| self.is_known(index))
+    }
+
+    /// For some seconds after a merge, a forge may list no pull request for its commit.
+    pub(super) fn await_request_of(&mut self, index: usize) -> Result<(), Finding> {
+        for seconds in [1, 2, 4] {
+            if self.request_of(index)?.is_some() {
+                break;
+            }
+            thread::sleep(Duration::from_secs(seconds));
+            self.numbers.retain(|_, number| number.is_some());
+        }
+        Ok(())
+    }
+
+    /// Whether the job's checkout has a cluster's files as they were before this pull request.
+    pub(super) fn is_reverted(&self, number: u64, file: &FleetFile) -> Result<bool, Finding> {
+        let first = self.numbers.iter().rfind(|(_, it)| **it == Some(number));
+        let Some(before) = first.and_then(|(index, _)| self.commits.get(index + 1)) else {
+            return Ok(false);
+        };
+        Ok(!history::changed_since(self.job, &before.id)?.touches(file))
     }
 
     /// The number of the request that has brought the commit with this index.
@@ -104,11 +170,12 @@ impl<'j> Reviews<'j> {
         let later = self.commits.iter().take(index + 1).rev();
         let merges = self.job.merges_of(&commit.id)?;
         let merge = later.clone().find_map(|it| merges.iter().find(|merge| merge.result == it.id));
+        let merge = merge.or_else(|| merges.iter().find(|merge| merge.may_be_rebased));
         let is_rebased =
             (2..=REBASED).contains(&later.take_while(|it| it.may_be_rebased_with(commit)).count());
         let number = match merge {
             Some(merge) if self.requests.contains_key(&merge.number) => Some(merge.number),
-            Some(merge) => Some(self.load(merge.clone())?),
+            Some(merge) => Some(self.load(merge.clone(), index)?),
             None if is_rebased => self.request_of(index - 1)?,
             None => None,
         };
@@ -116,8 +183,13 @@ impl<'j> Reviews<'j> {
         Ok(number)
     }
 
-    /// Reads a request's comments, or reads them again.
-    pub(super) fn load(&mut self, merge: Merge) -> Result<u64, Finding> {
+    /// Reads a pull request's comments again.
+    pub(super) fn reload(&mut self, number: u64) -> Result<(), Finding> {
+        let Some(Request { merge, age, .. }) = self.requests.get(&number) else { return Ok(()) };
+        self.load(merge.clone(), *age).map(drop)
+    }
+
+    fn load(&mut self, merge: Merge, age: usize) -> Result<u64, Finding> {
         let (number, mut own, mut others) = (merge.number, None, Vec::new());
         for posted in self.job.comments(number)? {
             let Some(mut comment) = Comment::parse(&posted.body) else { continue };
@@ -126,21 +198,43 @@ impl<'j> Reviews<'j> {
             let is_late = !comment.has_result() && written_at(&comment, &posted) > merge.time;
             comment.commit.take_if(|commit| is_late || *commit != merge.commit);
             if comment.name != self.job.name {
-                others.push(comment);
+                others.push((posted.id, comment));
             } else if own.is_none() {
                 own = Some((posted.id, comment));
             }
         }
-        self.requests.insert(number, Request { merge, own, others });
+        self.requests.insert(number, Request { merge, age, own, others });
         Ok(number)
     }
 
-    fn review(&self, number: u64, path: &Path) -> Option<(Review, Place)> {
-        let comment = self.requests.get(&number)?.own.as_ref().map(|(_, comment)| comment);
-        let position = comment.and_then(|comment| position_of(comment, path));
-        let review =
-            comment.zip(position).map(|(it, at)| it.review(at, &self.job.files, &self.job.run));
-        Some((review.unwrap_or_default(), Place { number, position }))
+    fn is_known(&self, index: usize) -> bool {
+        self.numbers.get(&index).is_some_and(Option::is_some)
+    }
+
+    fn review(&self, request: &Request, comments: &[&Comment], path: &Path) -> Review {
+        let listed = comments.iter().find_map(|it| Some(it.review(position_of(it, path)?)));
+        Review {
+            request: request.comments().next().map(|_| request.merge.number),
+            age: request.age,
+            stop_age: self.stop_age(request),
+            is_resumed: request.is_resumed_by(self.job),
+            ..listed.unwrap_or_default()
+        }
+    }
+
+    /// A stop counts for every job, under any name, until a later pull request resumes the rollout.
+    fn stop_age(&self, request: &Request) -> Option<usize> {
+        let Job { files, run, .. } = self.job;
+        let own = request.comment().into_iter().flat_map(|it| it.stops(Some(files), run));
+        let others = request.others.iter().flat_map(|(_, it)| it.stops(None, run));
+        let ages = own.chain(others).map(|stop| match stop {
+            Stop::At(commit) => self.commits.iter().position(|it| it.id == commit).unwrap_or(0),
+            Stop::Undated => 0,
+        });
+        let age = ages.min()?;
+        let mut later =
+            self.requests.values().filter(|it| it.age < age).filter_map(Request::comment);
+        (!later.any(|comment| comment.resumes(request.merge.number))).then_some(age)
     }
 }
 

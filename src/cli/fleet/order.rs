@@ -9,6 +9,9 @@ use crate::report::code;
 
 const NAME: &str = "etcdplan-order.txt";
 
+pub(super) const BY_NAME: &str = "The clusters in a directory are applied by name, so `prod` comes before `staging`. \
+    Write their order into `etcdplan-order.txt`.";
+
 /// Files and folders, one on each line, relative to the file that lists them.
 pub(in crate::cli) struct Order {
     file: PathBuf,

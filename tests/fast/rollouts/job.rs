@@ -1,11 +1,13 @@
-//! A job of a run: what it can know, the program's verdicts, and the invariants at each of its effects.
+//! A job of a run: the program's verdicts, their effects, and what it records in the comments.
 
 use std::collections::HashMap;
 use std::ops::Range;
 
-use etcdplan::internal::{Cause, Review, Target, Verdict, decide};
+use etcdplan::internal::{Attempt, Cause, JobEnd, Stop, Verdict, decide};
 
-use super::world::{Cluster, Plan, Sum, World};
+use super::invariants::{check_apply, check_end, is_by_a_person, lacking};
+use super::knowledge::{Known, is_in_push, is_resumed};
+use super::world::{CLUSTERS, COMMITS, Sum, World, byte};
 
 /// What can be taken out, by hiding from the decision what it rests on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,13 +21,34 @@ pub enum Rule {
     AReviewIsUsedUp,
     ThePushMustArrive,
     TheQueueChecks,
+    OnlyEvidenceReleases,
+    LaterJobsCount,
+    OnlyAPersonResumes,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mishap {
     StepFails(usize),
     MemberDies(usize),
+    CancelledAfter(usize),
+    /// It never writes again.
+    KilledAfter(usize),
     ResultIsLost,
+}
+
+/// One attempt of a job.
+#[derive(Clone, Copy, Debug)]
+pub struct Start {
+    pub run: usize,
+    pub job: usize,
+    /// Whether a person has started the workflow, at the commit of that run.
+    pub is_resume: bool,
+}
+
+impl Start {
+    pub fn run_id(self) -> u8 {
+        byte(if self.is_resume { COMMITS + self.run } else { self.run })
+    }
 }
 
 pub struct Ran {
@@ -37,24 +60,20 @@ pub struct Ran {
 pub struct Judge {
     pub jobs: &'static [Range<usize>],
     without: Option<Rule>,
-    verdicts: HashMap<Vec<Known>, Vec<Verdict>, Sum>,
+    decisions: HashMap<[Vec<Known>; 2], Vec<Decision>, Sum>,
 }
 
-/// What a job knows of a cluster.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
-struct Known {
-    cluster: Cluster,
-    file: u8,
-    /// The open reviews, the newest first, each with whether this run has stopped there.
-    reviews: [Option<(Option<Plan>, bool)>; 3],
-    is_in_push: bool,
-    is_outdated: bool,
-    has_failed: bool,
+/// What the program says of one cluster. The sets have a bit for each request.
+#[derive(Clone, Copy)]
+struct Decision {
+    verdict: Verdict,
+    awaited: u8,
+    used_up: u8,
 }
 
 impl Judge {
     pub fn new(jobs: &'static [Range<usize>], without: Option<Rule>) -> Self {
-        Self { jobs, without, verdicts: HashMap::default() }
+        Self { jobs, without, decisions: HashMap::default() }
     }
 
     pub fn has(&self, rule: Rule) -> bool {
@@ -63,163 +82,164 @@ impl Judge {
 
     pub fn run(
         &mut self,
-        mut world: World,
-        run: usize,
-        job: usize,
+        before: &World,
+        start: Start,
         mishap: Option<Mishap>,
     ) -> Result<Ran, &'static str> {
-        let (clusters, before) = (self.jobs[job].clone(), world);
-        let mut known: Vec<_> =
-            clusters.clone().map(|index| self.known(&world, run, job, index)).collect();
-        let (mut applied, mut verdicts) = (Vec::new(), self.decide(&known));
-        while let Some(at) = verdicts.iter().position(|verdict| *verdict == Verdict::Apply) {
-            let (index, file) = (clusters.start + at, known[at].file);
-            check_apply(&world, index, file)?;
+        let (Start { run, job, .. }, mut world, without) = (start, *before, self.without);
+        let (commit, know) =
+            (before.history[run], |world: &World, index| Known::new(world, start, index, without));
+        let clusters: Vec<_> = self.jobs[job].clone().filter(|it| commit.has_file(*it)).collect();
+        let later = (self.jobs[job].end..CLUSTERS.end).filter(|_| self.has(Rule::LaterJobsCount));
+        let mut known: [Vec<_>; 2] = [
+            clusters.iter().map(|index| know(&world, *index)).collect(),
+            later.map(|index| know(&world, index).unseen()).collect(),
+        ];
+        let (mut applied, mut begun, mut is_cut_short) = (Vec::new(), 0, false);
+        let decisions = loop {
+            look(&mut world, run, &clusters);
+            let decisions = self.decide(&known);
+            let next = decisions.iter().position(|it| it.verdict == Verdict::Apply);
+            let Some(at) = next.filter(|_| !is_cut_short) else { break decisions };
+            let index = clusters[at];
+            check_apply(&world, start, index)?;
+            begun |= decisions[at].awaited;
             let fails = mishap == Some(Mishap::StepFails(index));
-            world = world.applied(index, file, !fails);
+            world = world.applied(index, commit.files[index], !fails);
             world.clusters[index].is_sick |= mishap == Some(Mishap::MemberDies(index));
-            known[at] = Known { has_failed: fails, ..self.known(&world, run, job, index) };
+            is_cut_short = matches!(mishap, Some(Mishap::CancelledAfter(it) | Mishap::KilledAfter(it)) if it == index);
+            known[0][at] = know(&world, index);
+            known[0][at].has_failed = fails;
             applied.push(index);
-            verdicts = self.decide(&known);
-        }
-        let stop = clusters.clone().zip(&verdicts).find_map(|(index, verdict)| match verdict {
-            Verdict::Stop(cause) => Some((index, *cause)),
+        };
+        let decisions: Vec<_> = clusters.iter().copied().zip(decisions).collect();
+        let stop = decisions.iter().find_map(|(index, it)| match it.verdict {
+            Verdict::Stop(cause) => Some((*index, cause)),
             _ => None,
         });
-        check_end(&world, run, clusters.clone(), stop)?;
-        for (index, verdict) in
-            clusters.zip(verdicts).filter(|_| mishap != Some(Mishap::ResultIsLost))
-        {
-            // A cluster that is as it should be is only asked about for its own push.
-            let is_asked = is_in_push(&before, run, index) || !is_settled(&before, run, index);
-            for commit in world.history[..=run].iter_mut().filter(|_| is_asked) {
-                let Some(review) =
-                    commit.reviews[index].as_mut().filter(|it| it.plan.is_some() && !it.is_done)
-                else {
-                    continue;
-                };
-                match verdict {
-                    Verdict::Done => review.is_done = true,
-                    Verdict::Pass => {}
-                    _ => commit.stopped[job] |= 1 << run,
-                }
+        let end = match stop {
+            None if !is_cut_short => JobEnd::Succeeded,
+            Some((_, Cause::Outdated)) if !is_cut_short => JobEnd::HandedOver,
+            _ => JobEnd::Failed,
+        };
+        if !is_cut_short {
+            check_end(&world, run, &clusters, stop)?;
+        }
+        let writes_end = !matches!(mishap, Some(Mishap::ResultIsLost | Mishap::KilledAfter(_)));
+        for request in (0..=run).filter(|it| before.history[*it].is_request) {
+            let attempt = Attempt {
+                has_begun: begun >> request & 1 == 1,
+                is_resumed: is_resumed(before, start, request),
+                end,
+            };
+            write_beginning(&mut world, start, request, attempt);
+            if writes_end {
+                write_result(&mut world, before, start, request, attempt, &decisions);
             }
         }
+        note_end(&mut world, before, start, &applied, end);
         if job == 0 && self.jobs.len() > 1 {
-            world.history[run].is_first_job_green = stop.is_none();
+            world.history[run].is_first_job_green = end == JobEnd::Succeeded;
         }
         Ok(Ran { world, applied, stop })
     }
 
-    fn known(&self, world: &World, run: usize, job: usize, index: usize) -> Known {
-        let is_touched =
-            |index: usize| world.history[run + 1..].iter().any(|it| it.reviews[index].is_some());
-        let first = if self.has(Rule::EarlierJobsCount) { 0 } else { index };
-        let mut known = Known {
-            cluster: Cluster { waits: false, is_used_up: false, ..world.clusters[index] },
-            file: world.history[run].files[index],
-            is_in_push: is_in_push(world, run, index) && self.has(Rule::ThePushMustArrive),
-            is_outdated: (first..=index).any(is_touched) && self.has(Rule::NewerCommitsCount),
-            ..Known::default()
-        };
-        let touches = world.history[..=run]
-            .iter()
-            .rev()
-            .filter_map(|it| Some((it.reviews[index]?, it.stopped[job])));
-        let open =
-            touches.take_while(|(review, _)| !review.is_done || !self.has(Rule::AReviewIsUsedUp));
-        let open = open.take(if self.has(Rule::OlderReviewsCount) { 3 } else { 1 });
-        for (place, (review, stopped)) in known.reviews.iter_mut().zip(open) {
-            *place = Some((review.plan, stopped >> run & 1 == 1));
+    fn decide(&mut self, known: &[Vec<Known>; 2]) -> Vec<Decision> {
+        if let Some(decisions) = self.decisions.get(known) {
+            return decisions.clone();
         }
-        known
-    }
-
-    fn decide(&mut self, known: &[Known]) -> Vec<Verdict> {
-        if let Some(verdicts) = self.verdicts.get(known) {
-            return verdicts.clone();
+        let [targets, later] = known
+            .each_ref()
+            .map(|all| all.iter().map(|it| it.target(self.without)).collect::<Vec<_>>());
+        let mut judged = targets.clone();
+        if !self.has(Rule::OnlyEvidenceReleases) {
+            judged.iter_mut().flat_map(|it| &mut it.reviews).for_each(|it| it.request = None);
         }
-        let targets: Vec<_> = known.iter().map(|known| self.target(known)).collect();
         let verdicts = if self.has(Rule::AStopHoldsTheRest) {
-            decide(&targets)
+            decide(&judged, &later)
         } else {
-            targets.chunks(1).flat_map(decide).collect()
+            judged.chunks(1).flat_map(|alone| decide(alone, &[])).collect()
         };
-        self.verdicts.insert(known.to_vec(), verdicts.clone());
-        verdicts
-    }
-
-    fn target(&self, known: &Known) -> Target {
-        let Known { cluster, file, reviews, is_in_push, is_outdated, has_failed } = *known;
-        let reviews = reviews.into_iter().flatten().map(|(plan, has_stopped_this_run)| {
-            let plan = plan.map(|plan| Plan {
-                from: if self.has(Rule::OnlyWhatWasShown) { plan.from } else { !plan.to },
-                ..plan
-            });
-            Review {
-                shown: plan.map(|plan| plan.shown(cluster)),
-                has_stopped_this_run,
-                ..Review::default()
+        let decisions = targets.iter().zip(verdicts).map(|(target, verdict)| {
+            let used_up = target.reviews.iter().filter(|review| target.has_used_up(review));
+            let used_up = used_up.filter_map(|review| Some(1 << review.request?)).sum();
+            Decision {
+                verdict,
+                awaited: target.awaited_requests().map(|it| 1 << it).sum(),
+                used_up,
             }
         });
-        let mut seen = (!cluster.is_cut_off).then(|| cluster.seen(file));
-        // Only the record's end is hidden. Its stamp also says which members a change has cost, which is another rule.
-        if let Some(last) = seen.as_mut().and_then(|seen| seen.last_change.as_mut()) {
-            last.finished &= self.has(Rule::AReviewIsUsedUp);
-        }
-        Target { seen, reviews: reviews.collect(), is_in_push, is_outdated, has_failed }
+        self.decisions.entry(known.clone()).or_insert(decisions.collect()).clone()
     }
 }
 
-const fn is_in_push(world: &World, run: usize, index: usize) -> bool {
-    world.history[run].reviews[index].is_some()
+fn write_beginning(world: &mut World, start: Start, request: usize, attempt: Attempt) {
+    let result = &mut world.history[request].results[start.job];
+    if attempt.has_begun {
+        result.stop = result.stop_for_later_runs().filter(|_| !attempt.is_resumed);
+        result.started = Some(start.run_id());
+        result.stopped_runs |= u8::from(!start.is_resume) << start.run;
+    }
+}
+
+fn write_result(
+    world: &mut World,
+    before: &World,
+    start: Start,
+    request: usize,
+    attempt: Attempt,
+    decisions: &[(usize, Decision)],
+) {
+    let (Start { run, job, is_resume }, commit) = (start, &mut world.history[request]);
+    // A cluster that is as it should be is only asked about for its own push.
+    let is_asked = |index| {
+        commit.reviews.get(index).is_some_and(|it: &Option<_>| it.is_some())
+            && (is_in_push(before, run, index) || !is_settled(before, run, index))
+    };
+    if request != run && !decisions.iter().any(|(index, _)| is_asked(*index)) {
+        return;
+    }
+    let mut may_resume = request == run;
+    for (index, decision) in decisions {
+        if let Some(review) = commit.reviews[*index].as_mut().filter(|it| !it.is_done) {
+            review.is_done = decision.verdict == Verdict::Done;
+            review.is_used_up = !review.is_done && decision.used_up >> request & 1 == 1;
+            may_resume |= matches!(decision.verdict, Verdict::Stop(_));
+        }
+    }
+    let (result, earlier) = (&mut commit.results[job], before.history[request].results[job]);
+    result.stop =
+        attempt.stop(earlier.stop_for_later_runs(), || Stop::At(byte(before.commits - 1)));
+    result.started = None;
+    // A run that is outdated stays so, and remembering it would only multiply the states.
+    result.stopped_runs |=
+        u8::from(may_resume && !is_resume && attempt.end == JobEnd::Failed) << run;
+}
+
+/// For the invariants: which clusters the job sees healthy, and as its commit has them.
+fn look(world: &mut World, run: usize, clusters: &[usize]) {
+    for index in clusters.iter().copied() {
+        if is_settled(world, run, index) {
+            let requests = world.history[..=run].iter_mut().filter(|commit| commit.is_request);
+            requests.flat_map(|it| &mut it.reviews[index]).for_each(|it| it.was_seen = true);
+        }
+    }
+}
+
+/// For the invariants: which rollouts the job has stopped or resumed.
+fn note_end(world: &mut World, before: &World, start: Start, applied: &[usize], end: JobEnd) {
+    let has_resumed =
+        is_by_a_person(before, start) && (end == JobEnd::Succeeded || !applied.is_empty());
+    for commit in world.history[..=start.run].iter_mut().filter(|_| has_resumed) {
+        commit.stopped_at = None;
+    }
+    let begun = applied.iter().flat_map(|index| lacking(before, start.run, *index));
+    for request in begun.filter(|_| end == JobEnd::Failed) {
+        world.history[request].stopped_at = Some(byte(world.commits));
+    }
 }
 
 const fn is_settled(world: &World, run: usize, index: usize) -> bool {
     let cluster = world.clusters[index];
     cluster.members == world.history[run].files[index] && !cluster.is_sick && !cluster.is_cut_off
-}
-
-fn check_apply(world: &World, index: usize, file: u8) -> Result<(), &'static str> {
-    let cluster = world.clusters[index];
-    let mut approved = world.history.iter().filter_map(|commit| commit.reviews[index]?.approved);
-    if !approved.any(|plan| plan.has_shown(cluster.members, file)) {
-        return Err("Reviewed: a cluster gets what no approved comment has shown");
-    }
-    if file != world.files()[index] {
-        return Err("Current: a cluster begins a change that main has altered");
-    }
-    if cluster.is_used_up {
-        return Err("Once: a review is used a second time");
-    }
-    if world.clusters[..index].iter().any(|earlier| earlier.waits || earlier.is_sick) {
-        return Err("In order: a cluster is changed before an earlier one is done");
-    }
-    Ok(())
-}
-
-fn check_end(
-    world: &World,
-    run: usize,
-    mut clusters: Range<usize>,
-    stop: Option<(usize, Cause)>,
-) -> Result<(), &'static str> {
-    let is_current =
-        |index: usize| world.history[run + 1..].iter().all(|it| it.reviews[index].is_none());
-    if let Some((index, _)) = stop {
-        let Cluster { is_used_up, is_sick, is_cut_off, .. } = world.clusters[index];
-        let is_only_drift = is_used_up && !is_sick && !is_cut_off && !is_in_push(world, run, index);
-        let holds_back = is_only_drift && (0..=index).all(is_current);
-        return if holds_back { Err("Once: later drift holds the rollout back") } else { Ok(()) };
-    }
-    let is_left = |index: usize| {
-        let cluster = world.clusters[index];
-        let is_unreviewed = world.history[run].reviews[index].is_some_and(|it| it.plan.is_none());
-        is_current(index) && (cluster.waits || (is_unreviewed && world.differs(index)))
-    };
-    if clusters.any(is_left) {
-        Err("Honest: a green job has left a change of its commit undone")
-    } else {
-        Ok(())
-    }
 }

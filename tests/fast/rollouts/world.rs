@@ -4,13 +4,15 @@ use std::array::from_fn;
 use std::hash::{BuildHasherDefault, Hasher};
 use std::ops::Range;
 
-use etcdplan::internal::{Footprint, LastChange, Need, Seen, Shown};
+use etcdplan::internal::{Footprint, LastChange, Need, Seen, Shown, Stop};
 use etcdplan::member::MemberId;
 
 use super::job::{Judge, Rule};
+use super::knowledge::resumed_by_last_commit;
 
 pub const CLUSTERS: Range<usize> = 0..3;
-const COMMITS: usize = 3;
+pub const STAGING: usize = 1;
+pub const COMMITS: usize = 3;
 
 /// A member that somebody adds without etcdplan.
 const STRAY: u8 = 0b1000;
@@ -54,9 +56,25 @@ pub struct Commit {
     pub files: [u8; 3],
     /// `None`: that file is not touched.
     pub reviews: [Option<Review>; 3],
-    /// For each job, a bit for every run that has stopped.
-    pub stopped: [u8; 2],
+    pub is_request: bool,
+    /// Whether staging's file is deleted, by this commit or an earlier one.
+    pub lacks_staging: bool,
+    /// What its comment has of each job.
+    pub results: [JobResult; 2],
+    /// A bit for each request whose stopped rollout its comment has promised to resume.
+    pub resumes: u8,
     pub is_first_job_green: bool,
+    /// For the invariants: how many commits there were when its rollout stopped.
+    pub stopped_at: Option<u8>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct JobResult {
+    /// The run that has recorded its beginning, and no end.
+    pub started: Option<u8>,
+    pub stop: Option<Stop<u8>>,
+    /// A bit for every run that has stopped there.
+    pub stopped_runs: u8,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -65,6 +83,11 @@ pub struct Review {
     /// For the invariants: the plan that was last approved.
     pub approved: Option<Plan>,
     pub is_done: bool,
+    pub is_used_up: bool,
+    /// For the invariants: the request has changed the file, and the cluster has not had that change yet.
+    pub is_lacking: bool,
+    /// For the invariants: a run has since seen the cluster match its file and be healthy.
+    pub was_seen: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -80,6 +103,7 @@ pub struct Request {
     edit: Edit,
     reviews: [Option<Review>; 3],
     needs_approval: bool,
+    resumes: u8,
 }
 
 impl World {
@@ -88,13 +112,36 @@ impl World {
     }
 
     pub fn differs(&self, index: usize) -> bool {
-        self.clusters[index].members != self.files()[index]
+        self.has_file(index) && self.clusters[index].members != self.files()[index]
+    }
+
+    pub fn has_file(&self, index: usize) -> bool {
+        self.history.iter().all(|commit| commit.has_file(index))
     }
 
     pub fn opened(mut self, edit: Edit) -> Option<Self> {
         (self.request.is_none() && self.commits < COMMITS).then_some(())?;
-        self.request = Some(Request { edit, reviews: self.planned(edit)?, needs_approval: false });
+        self.request =
+            Some(Request { edit, reviews: self.planned(edit)?, needs_approval: false, resumes: 0 });
+        let may_fix = matches!(edit, Edit::Change(_) | Edit::Remark(_))
+            && self.history.iter().any(|it| it.stopped_at.is_some());
+        if may_fix {
+            self.request.as_mut()?.resumes = resumed_by_last_commit(&self.merged()?);
+        }
         Some(self.approved())
+    }
+
+    /// The plan of staging is refused, and somebody merges the request anyway.
+    pub fn bypassed(mut self) -> Option<Self> {
+        *self.request.as_mut()?.reviews[STAGING].as_mut()? = Review::default();
+        self.merged()
+    }
+
+    pub fn without_staging(self) -> Option<Self> {
+        let mut after = self.pushed(Edit::Remark(1 << STAGING))?;
+        after.history[after.commits - 1].lacks_staging = true;
+        after.clusters[STAGING].waits = false;
+        Some(after)
     }
 
     /// Also for a changed base, whose difference was approved in another request.
@@ -129,7 +176,16 @@ impl World {
 
     pub fn merged(mut self) -> Option<Self> {
         let request = self.request.take().filter(|request| !request.needs_approval)?;
-        self.committed(request.edit, request.reviews)
+        let (before, mut after) = (self.files(), self.committed(request.edit, request.reviews)?);
+        let commit = &mut after.history[self.commits];
+        (commit.is_request, commit.resumes) = (true, request.resumes);
+        for index in CLUSTERS.filter(|index| before[*index] != commit.files[*index]) {
+            let review = commit.reviews[index].as_mut()?;
+            // A request that another has overtaken with the same edit has no change of its own in its plan.
+            review.is_lacking =
+                review.plan.is_none_or(|plan| ![plan.from, before[index]].contains(&plan.to));
+        }
+        Some(after.settled())
     }
 
     /// The queue's check is green only if the merge can be applied.
@@ -181,6 +237,17 @@ impl World {
         self.settled()
     }
 
+    /// The person on call applies the file from before the change, and the cluster is healthy again.
+    pub fn undone(self, index: usize) -> Option<Self> {
+        let Cluster { members, is_sick, is_used_up, .. } = self.clusters[index];
+        let mut after = self.applied(index, without_last(members).filter(|_| is_sick)?, true);
+        // That overwrites the cluster's record. If no job has copied it, no trace of the first apply is left.
+        let last = self.history.iter().rev().find_map(|commit| commit.reviews[index]);
+        after.clusters[index].is_used_up =
+            is_used_up && last.is_some_and(|it| it.is_used_up || it.is_done);
+        Some(after.repaired(index))
+    }
+
     pub fn applied_by_hand(self, index: usize) -> Self {
         self.applied(index, self.files()[index], true)
     }
@@ -197,6 +264,39 @@ impl World {
             plans.for_each(|plan| plan.is_older_than_record = true);
         }
         self.settled()
+    }
+
+    /// Forgets what nothing reads again, so that such states count as one.
+    pub fn simplified(mut self) -> Self {
+        let (history, newest) = (self.history, self.commits.saturating_sub(1));
+        // Only the newest run, or one before a commit that leaves dev alone, can still apply anything.
+        let first_current = history.iter().rposition(|it| it.reviews[0].is_some()).unwrap_or(0);
+        for (at, commit) in self.history.iter_mut().enumerate() {
+            let mut is_awaited = false;
+            for index in CLUSTERS.rev() {
+                let Some(review) = &mut commit.reviews[index] else { continue };
+                let mut since = history[at..].iter().filter_map(|it| it.reviews[index]);
+                if since.any(|it| it.is_done) {
+                    *review = Review {
+                        plan: None,
+                        approved: None,
+                        is_done: true,
+                        is_used_up: false,
+                        ..*review
+                    };
+                }
+                review.was_seen |= !is_awaited;
+                is_awaited |= review.is_lacking;
+            }
+            let is_pending = |it: &Review| !it.is_done && it.plan.is_none_or(|it| it.from != it.to);
+            if !commit.reviews.iter().flatten().any(is_pending) {
+                (commit.results, commit.stopped_at) = Default::default();
+            }
+            commit.results[0].stopped_runs &= u8::MAX << first_current;
+            commit.results[1].stopped_runs &= 1 << newest;
+            commit.is_first_job_green &= at + 1 >= newest;
+        }
+        self
     }
 
     /// `None`: the check fails, or the edit changes nothing.
@@ -217,6 +317,7 @@ impl World {
     }
 
     fn edited(&self, edit: Edit) -> Option<[u8; 3]> {
+        (self.has_file(STAGING) || !edit.touches(STAGING)).then_some(())?;
         let mut files = self.files();
         for (_, file) in files.iter_mut().enumerate().filter(|(index, _)| edit.touches(*index)) {
             *file = match edit {
@@ -230,7 +331,9 @@ impl World {
 
     fn committed(mut self, edit: Edit, reviews: [Option<Review>; 3]) -> Option<Self> {
         let (before, files) = (self.files(), self.edited(edit)?);
-        *self.history.get_mut(self.commits)? = Commit { files, reviews, ..Commit::default() };
+        let lacks_staging = !self.has_file(STAGING);
+        *self.history.get_mut(self.commits)? =
+            Commit { files, reviews, lacks_staging, ..Commit::default() };
         self.commits += 1;
         for (index, review) in
             reviews.iter().enumerate().filter_map(|(index, it)| Some((index, (*it)?)))
@@ -242,6 +345,8 @@ impl World {
             });
             cluster.waits = is_reviewed || (cluster.waits && before[index] == files[index]);
             cluster.is_used_up = false;
+            let reverted = self.history.iter_mut().filter(|it| it.files[index] > files[index]);
+            reverted.flat_map(|it| &mut it.reviews[index]).for_each(|it| it.is_lacking = false);
         }
         Some(self.settled())
     }
@@ -249,8 +354,18 @@ impl World {
     fn settled(mut self) -> Self {
         for index in CLUSTERS {
             self.clusters[index].waits &= self.differs(index);
+            let (history, members) =
+                (&mut self.history[..self.commits], self.clusters[index].members);
+            let reached = history.iter_mut().rev().skip_while(|it| it.files[index] != members);
+            reached.flat_map(|it| &mut it.reviews[index]).for_each(|it| it.is_lacking = false);
         }
         self
+    }
+}
+
+impl Commit {
+    pub const fn has_file(&self, index: usize) -> bool {
+        index != STAGING || !self.lacks_staging
     }
 }
 
@@ -269,6 +384,7 @@ impl Cluster {
         Seen {
             need: if plan.is_change { Need::Change(vec![plan.id]) } else { Need::Nothing },
             footprint: plan.footprint.unwrap(),
+            members: self.members.to_string(),
             is_sound: true,
             down: self.is_sick.then_some(MemberId(1)).into_iter().collect(),
             is_unfinished: self.last_change.is_some_and(|(_, finished)| !finished),
@@ -313,8 +429,14 @@ impl Plan {
                 effects: effects.collect(),
             }),
             stamp: Some(stamp),
+            members: Some(from.to_string()),
         }
     }
+}
+
+/// Millions of states are kept, so they store their numbers in a byte.
+pub fn byte(number: usize) -> u8 {
+    number.try_into().unwrap()
 }
 
 fn without_last(members: u8) -> Option<u8> {

@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
     paths: [clusters/**] # must cover `files` below, and every file that they extend
+  workflow_dispatch: # resumes a stopped rollout
 permissions: {}
 concurrency: etcd-apply
 jobs:

@@ -7,7 +7,7 @@ on:
 permissions: { contents: read }
 jobs:
   drift:
-    runs-on: [self-hosted, etcd-plan]
+    runs-on: [self-hosted, etcd-apply] # these may read the hosts; on `etcd-plan`, leave out --refresh
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
@@ -15,5 +15,6 @@ jobs:
         with:
           command: drift
           files: clusters
+          flags: --refresh # also finds settings that were edited on a host; needs the `ssh` driver
         env:
           ETCDPLAN_PASSWORD: ${{ secrets.ETCD_READER_PASSWORD }}

@@ -1,0 +1,170 @@
+//! What the run after a merge would do besides the pull request's own plans. It asks the function that the run will ask.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::Finding;
+use crate::cli::apply::rollout::Stage;
+use crate::cli::ci::job::Job;
+use crate::cli::ci::other_jobs::later_clusters;
+use crate::cli::ci::reviews::{Request, Reviews};
+use crate::cli::fleet::Fleet;
+use crate::report::rollout::{alert, span};
+use crate::rollout::comment::Comment;
+use crate::rollout::decision::{Cause, Review, Target, Verdict, own_verdicts};
+use crate::rollout::stop::fixed_rollouts;
+
+/// How many clusters a comment lists.
+const LISTED: usize = 5;
+
+#[derive(Default)]
+pub(super) struct Forecast {
+    /// The pull requests whose stopped rollouts the merge resumes.
+    pub resumes: BTreeSet<u64>,
+    /// The other pull requests whose changes it applies.
+    applies: BTreeSet<u64>,
+    /// Where its run would stop, as a sentence for the heading.
+    hold: Option<String>,
+    /// A line for each cluster, and whether the plans already show its change.
+    lines: Vec<(bool, String)>,
+}
+
+impl Forecast {
+    /// `stages` has all clusters. Those of the pull request with this `number` are in the push.
+    pub(super) fn new(
+        number: u64,
+        stages: &[Stage<'_>],
+        fleet: &Fleet,
+        job: &Job,
+    ) -> Result<Self, Finding> {
+        let (mut forecast, mut reviews) = (Self::default(), Reviews::after_merge(job)?);
+        let targets = stages.iter().map(|stage| after_merge(number, stage, &mut reviews));
+        let mut targets = targets.collect::<Result<Vec<_>, _>>()?;
+        let later = later_clusters(&targets, fleet, &mut reviews)?;
+        for (request, position) in fixed_rollouts(&targets, &own_verdicts(&targets, &later)) {
+            // Taking a change out of staging is no reason to give it to production.
+            if let Some(stage) = stages.get(position)
+                && !reviews.is_reverted(request, stage.file)?
+            {
+                forecast.resumes.insert(request);
+            }
+        }
+        for review in targets.iter_mut().flat_map(|target| &mut target.reviews) {
+            review
+                .stop_age
+                .take_if(|_| review.request.is_some_and(|it| forecast.resumes.contains(&it)));
+        }
+        for ((stage, target), verdict) in
+            stages.iter().zip(&targets).zip(own_verdicts(&targets, &later))
+        {
+            let file = span(&stage.file.path.to_string_lossy());
+            if let Some(what) = forecast.add(&file, target, verdict, &reviews, job) {
+                forecast.lines.push((
+                    target.is_in_push && verdict == Verdict::Apply,
+                    format!("- {file}: {what}."),
+                ));
+            }
+        }
+        forecast.lines.sort_by_key(|(is_shown, _)| *is_shown);
+        let matters = !forecast.applies.is_empty() || targets.iter().any(|it| it.is_in_push);
+        Ok(if matters { forecast } else { Self::default() })
+    }
+
+    /// What the heading must say besides the pull request's own changes.
+    pub(super) fn heading(&self, job: &Job) -> Option<String> {
+        let applies = (!self.applies.is_empty())
+            .then(|| format!("The merge also applies {}.", names(&self.applies, job)));
+        applies
+            .into_iter()
+            .chain(self.hold.clone())
+            .reduce(|first, second| format!("{first} {second}"))
+    }
+
+    pub(super) fn note(&self) -> Option<String> {
+        let more = self.lines.len().saturating_sub(LISTED);
+        let more = (more > 0).then(|| format!("- And {more} more."));
+        let lines: Vec<_> =
+            self.lines.iter().take(LISTED).map(|(_, line)| line.clone()).chain(more).collect();
+        (!lines.is_empty()).then(|| {
+            alert("IMPORTANT", &["**What waits in the rollout**".to_owned(), lines.join("\n")])
+        })
+    }
+
+    /// Takes the next cluster into account, and returns what reviewers must know about it.
+    fn add(
+        &mut self,
+        file: &str,
+        target: &Target,
+        verdict: Verdict,
+        reviews: &Reviews<'_>,
+        job: &Job,
+    ) -> Option<String> {
+        let earlier = target.open_reviews().skip(target.is_in_push.into());
+        let open: BTreeSet<_> = earlier.filter_map(|review| review.request).collect();
+        let awaited: BTreeSet<_> =
+            target.awaited_requests().filter(|it| open.contains(it)).collect();
+        let requests = names(if awaited.is_empty() { &open } else { &awaited }, job);
+        let comments = awaited.iter().filter_map(|it| reviews.requests.get(it));
+        let is_running = comments.flat_map(Request::comments).any(Comment::is_being_applied);
+        let included = format!(
+            "the plan here includes the change of {requests}, which may still wait. If this {} undoes a part of that change, plan again after its rollout",
+            job.noun
+        );
+        match verdict {
+            Verdict::Stop(Cause::Unwell) if target.is_in_push => {
+                self.hold.get_or_insert(format!("Held back by {file}."));
+                Some("it is not healthy, and holds back the clusters after it until it is repaired".to_owned())
+            }
+            Verdict::Stop(Cause::Stopped | Cause::FailedBefore) if is_running => {
+                self.hold.get_or_insert(format!("Waits for {requests}."));
+                let running = format!("{requests} is being applied. If its run stops, this cluster holds back all after it until somebody resumes the rollout");
+                Some(if target.is_in_push { format!("{included}. {running}") } else { running })
+            }
+            Verdict::Stop(_) if !open.is_empty() => {
+                self.hold.get_or_insert(format!("Held back by {requests}."));
+                Some(format!("the rollout of {requests} has not got past this cluster, which holds back all after it"))
+            }
+            Verdict::Apply if !awaited.is_empty() => {
+                let when = if self.hold.is_some() {
+                    "once nothing holds it back, the next run"
+                } else if awaited.is_disjoint(&self.resumes) {
+                    "the next run"
+                } else {
+                    "this resumes the stopped rollout, so the next run"
+                };
+                self.applies.extend(awaited.iter().filter(|_| self.hold.is_none() && !target.is_in_push));
+                Some(if target.is_in_push { included } else { format!("{when} also applies the change of {requests}") })
+            }
+            Verdict::Apply if target.seen.as_ref().is_some_and(|seen| !seen.is_sound) => {
+                Some("it is not healthy. Unless its change repairs that, it holds back the clusters after it".to_owned())
+            }
+            // Its rollout may overtake this revert.
+            Verdict::Done if target.is_in_push && target.waits() => Some(included),
+            _ => None,
+        }
+    }
+}
+
+/// A cluster as the run after the merge will find it, if nothing happens until then.
+fn after_merge(
+    number: u64,
+    stage: &Stage<'_>,
+    reviews: &mut Reviews<'_>,
+) -> Result<Target, Finding> {
+    let mut target = stage.target.clone();
+    if target.is_in_push {
+        target.reviews.push(Review {
+            request: Some(number),
+            shown: stage.shown(),
+            ..Review::default()
+        });
+    }
+    if target.is_in_push || !target.is_settled() {
+        target.reviews.extend(reviews.of(stage.file)?.into_iter().map(|(review, _)| review));
+    }
+    Ok(target)
+}
+
+fn names(requests: &BTreeSet<u64>, job: &Job) -> String {
+    let names = requests.iter().map(|number| format!("{}{number}", job.sign));
+    names.collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,207 @@
+//! What the `apply` job records in the comments: its beginning, and its result.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::base::finding::Finding;
+use crate::cli::ci::merge::Run;
+use crate::cli::ci::merge::outcome::Outcome;
+use crate::cli::ci::other_jobs::waiting_files;
+use crate::cli::ci::reviews::{Request, position_of};
+use crate::cli::fleet::resolved;
+use crate::report::rollout::{Row, alert, list, span};
+use crate::rollout::comment::{Comment, State, Update};
+use crate::rollout::decision::Verdict;
+use crate::rollout::stop::{Attempt, Stop};
+
+/// A cluster for which a pull request has an open review.
+struct Part<'r> {
+    row: &'r Row,
+    /// The path of its file in that pull request.
+    path: &'r Path,
+    /// Whether it has had its change, and the comment does not say so yet.
+    is_newly_used_up: bool,
+}
+
+impl Run<'_> {
+    /// This text remains if the runner is lost.
+    pub(super) fn write_beginning(&mut self, number: u64) -> Result<(), Finding> {
+        let (id, mut comment) = self.current_comment(number)?;
+        let words = format!(
+            "**Being applied** in {}. If that run has ended without a result here, {}.",
+            self.job.run_link(),
+            self.how_to_resume("re-run it")
+        );
+        let text = alert("NOTE", &[words, Earlier::of(&comment, &self.job.files).warnings]);
+        let stop = self.stops.get(&number).filter(|_| !self.resumed.contains(&number)).cloned();
+        comment.update(Update {
+            stop,
+            may_resume: true,
+            ..self.update(number, State::Started, text)
+        });
+        self.job.write(number, id, &comment.to_string())
+    }
+
+    /// A result that cannot be written fails nothing: the cluster shows the finished apply, and a later run records it.
+    pub(super) fn write_results(&mut self, outcome: &Outcome) {
+        let (job, now) = (self.job, OnceCell::new());
+        let now = || now.get_or_init(|| job.fetch_branch().map_or(Stop::Undated, Stop::At)).clone();
+        for number in self.reviews.requests.keys().copied().collect::<Vec<_>>() {
+            let (has_begun, is_resumed) =
+                (self.begun.contains(&number), self.resumed.contains(&number));
+            let earlier = self.stops.get(&number).cloned();
+            let stop =
+                Attempt { has_begun, is_resumed, end: outcome.end }.stop(earlier.clone(), now);
+            let matters_elsewhere = stop != earlier && !self.outside(number).is_empty();
+            if (has_begun || matters_elsewhere || self.has_news(number, outcome))
+                && self.write_result(number, outcome, stop).is_err()
+            {
+                let words = format!(
+                    "The result could not be written into {} {number}. A later run records what is done.",
+                    job.noun
+                );
+                job.annotate("warning", &words);
+            }
+        }
+    }
+
+    fn has_news(&self, number: u64, outcome: &Outcome) -> bool {
+        let comment = self.reviews.requests.get(&number).and_then(Request::comment);
+        let is_stale = comment.is_some_and(|it| it.unfinished_result(&self.job.files).is_some());
+        let warns = comment.is_some_and(|it| !it.has_result()) && !self.outside(number).is_empty();
+        let is_own = self.own == Some(number);
+        let is_news = |part: &Part<'_>| part.row.verdict != Verdict::Pass || part.is_newly_used_up;
+        (is_own && (outcome.failure.is_some() || is_stale || warns))
+            || self.parts(number, &outcome.rows).iter().any(is_news)
+    }
+
+    fn write_result(
+        &mut self,
+        number: u64,
+        outcome: &Outcome,
+        stop: Option<Stop<String>>,
+    ) -> Result<(), Finding> {
+        let (id, mut comment) = self.current_comment(number)?;
+        let (parts, outside) = (self.parts(number, &outcome.rows), self.outside(number));
+        let is_own = self.own == Some(number);
+        let is_unfinished = parts.iter().any(|part| !part.row.verdict.is_settled())
+            || (stop.is_some() && !outside.is_empty());
+        let failure = outcome.failure.as_ref().filter(|_| is_own || is_unfinished);
+        let state = match parts.iter().any(|part| part.row.has_applied()) {
+            _ if failure.is_some() => State::Failed,
+            true => State::Applied,
+            false => State::Finished,
+        };
+        let its_rows: Vec<_> = parts.iter().map(|part| part.row.clone()).collect();
+        let rows = if is_own || failure.is_some() { &outcome.rows } else { &its_rows };
+        let list = Earlier::of(&comment, &self.job.files).list_with(rows);
+        let text = self.result(failure, &list, &outside);
+        // Whoever repeats a run that has failed elsewhere does not mean to resume this rollout.
+        let has_stopped_here = parts.iter().any(|it| matches!(it.row.verdict, Verdict::Stop(_)));
+        let may_resume = has_stopped_here || (is_own && failure.is_some());
+        let mut update = Update { stop, may_resume, ..self.update(number, state, text) };
+        for Part { row, path, is_newly_used_up } in parts {
+            let positions = match row.verdict {
+                Verdict::Done if row.has_applied() => &mut update.applied,
+                Verdict::Done => &mut update.unchanged,
+                _ if is_newly_used_up => &mut update.used_up,
+                _ => continue,
+            };
+            let file = path.strip_prefix(resolved(".".as_ref())).unwrap_or(path).to_string_lossy();
+            positions
+                .insert(position_of(&comment, path).unwrap_or_else(|| comment.add_file(&file)));
+        }
+        comment.drop_outside_warnings();
+        comment.update(update);
+        self.job.write(number, id, &comment.to_string())?;
+        for (id, mut other) in
+            self.reviews.requests.get(&number).iter().flat_map(|it| it.others.clone())
+        {
+            // Its own job may be about to write, and neither forge can refuse a stale edit.
+            if !other.is_being_applied() && other.drop_outside_warnings() {
+                self.job.write(number, Some(id), &other.to_string())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Another job may have written its own result meanwhile. A new comment has no id.
+    fn current_comment(&mut self, number: u64) -> Result<(Option<u64>, Comment), Finding> {
+        self.reviews.reload(number)?;
+        let (id, comment) =
+            self.reviews.requests.get(&number).and_then(|it| it.own.clone()).unzip();
+        Ok((id, comment.unwrap_or_else(|| Comment::new(&self.job.name, None, ""))))
+    }
+
+    /// A result that records nothing new.
+    fn update(&self, number: u64, state: State, text: String) -> Update<'_> {
+        let (job, run) = (self.job.files.as_str(), self.job.run.as_str());
+        let (applied, unchanged, used_up, stop, may_resume) = Default::default();
+        let leaves_clusters = !self.outside(number).is_empty();
+        Update {
+            job,
+            run,
+            state,
+            applied,
+            unchanged,
+            used_up,
+            stop,
+            may_resume,
+            leaves_clusters,
+            text,
+        }
+    }
+
+    /// A pull request that is older than the pipeline gets no comment, so it has no parts.
+    fn parts<'r>(&'r self, number: u64, rows: &'r [Row]) -> Vec<Part<'r>> {
+        let clusters = self.rollout.stages.iter().zip(&self.places).zip(rows);
+        let parts = clusters.filter_map(|((stage, places), row)| {
+            let (review, place) =
+                stage.target.open_reviews().zip(places).find_map(|(review, place)| {
+                    Some((review, place.as_ref().filter(|place| place.number == number)?))
+                })?;
+            let is_used_up =
+                stage.target.has_used_up(review) || (row.has_applied() && !stage.target.has_failed);
+            let is_newly_used_up = is_used_up && !review.is_used_up;
+            (review.request.is_some() || self.own == Some(number)).then_some(Part {
+                row,
+                path: &place.path,
+                is_newly_used_up,
+            })
+        });
+        parts.collect()
+    }
+
+    fn outside(&self, number: u64) -> BTreeSet<String> {
+        let request = self.reviews.requests.get(&number);
+        request.map(|it| waiting_files(it, self.fleet, &self.reviews)).unwrap_or_default()
+    }
+}
+
+/// What earlier attempts of a job have written.
+struct Earlier {
+    applied: Vec<String>,
+    warnings: String,
+}
+
+impl Earlier {
+    fn of(comment: &Comment, job: &str) -> Self {
+        let positions = comment.applied(job);
+        let applied =
+            comment.files().filter(|(at, _)| positions.contains(at)).map(|(_, file)| file);
+        let applied: Vec<_> = applied.collect();
+        let lines = comment.unfinished_result(job).into_iter().flat_map(str::lines);
+        let is_of_applied = |line: &&str| {
+            applied.iter().any(|it| line.starts_with(&format!("- Warning for {}", span(it))))
+        };
+        let warnings = lines.filter_map(|line| line.strip_prefix("> ")).filter(is_of_applied);
+        Self { warnings: warnings.collect::<Vec<_>>().join("\n"), applied }
+    }
+
+    fn list_with(&self, rows: &[Row]) -> String {
+        let list = list(rows, &self.applied);
+        let warnings = self.warnings.lines().filter(|line| !list.contains(line));
+        list.lines().chain(warnings).collect::<Vec<_>>().join("\n")
+    }
+}

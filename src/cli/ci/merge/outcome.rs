@@ -1,0 +1,201 @@
+//! How the `apply` job has ended, and how to continue, for its log and its summary.
+
+use std::collections::BTreeSet;
+
+use crate::cli::Exit;
+use crate::cli::apply::rollout::Stage;
+use crate::cli::apply::several;
+use crate::cli::args::Format;
+use crate::cli::ci::merge::Run;
+use crate::cli::ci::other_jobs::waiting_files;
+use crate::report::rollout::{Row, alert, list, span, spans, warnings};
+use crate::rollout::comment::OUTSIDE;
+use crate::rollout::decision::{Cause, Need, Verdict};
+use crate::rollout::stop::JobEnd;
+
+/// What has ended a job, if no cluster has.
+#[derive(Clone, Copy)]
+pub(super) enum Interruption {
+    Cancel,
+    NoFetch,
+    /// Its beginning could not be written into a comment.
+    NoRecord,
+}
+
+pub(super) struct Outcome {
+    pub exit: Exit,
+    pub end: JobEnd,
+    pub rows: Vec<Row>,
+    pub failure: Option<Failure>,
+}
+
+pub(super) struct Failure {
+    headline: &'static str,
+    next_step: String,
+}
+
+impl Run<'_> {
+    pub(super) fn outcome(&self, interruption: Option<Interruption>) -> Outcome {
+        let (mut exit, resume) = (self.rollout.exit(), self.how_to_resume("re-run this job"));
+        let (mut end, mut headline) = (JobEnd::Failed, "The rollout has stopped");
+        let stop =
+            self.rollout.stop.and_then(|(at, cause)| Some((self.rollout.stages.get(at)?, cause)));
+        let next_step = match (interruption, stop) {
+            // The last step may have finished, but the cancel was also meant for the later jobs.
+            (Some(Interruption::Cancel), _) => {
+                headline = "The rollout was cancelled";
+                if exit == Exit::Done && !self.left_to_other_jobs().is_empty() {
+                    exit = Exit::Partial;
+                }
+                format!(
+                    "To call off the rest, revert the {}. To apply it, {resume}.",
+                    self.job.noun
+                )
+            }
+            (Some(Interruption::NoFetch), _) => {
+                exit = Exit::Error;
+                format!("The branch could not be fetched. Once that works again, {resume}.")
+            }
+            (Some(Interruption::NoRecord), _) => {
+                exit = Exit::Error;
+                format!(
+                    "The job applies a change only after it has recorded that in the comment, which it could not write. Check the token's permissions, then {resume}."
+                )
+            }
+            (None, Some((stage, cause))) => {
+                if cause == Cause::Outdated {
+                    end = JobEnd::HandedOver;
+                }
+                self.next_step(stage, cause, exit)
+            }
+            (None, None) => {
+                return Outcome {
+                    exit,
+                    end: JobEnd::Succeeded,
+                    rows: self.rollout.rows(),
+                    failure: None,
+                };
+            }
+        };
+        let failure = (exit != Exit::Done).then_some(Failure { headline, next_step });
+        Outcome { exit, end, rows: self.rollout.rows(), failure }
+    }
+
+    pub(super) fn report(&self, Outcome { rows, failure, .. }: &Outcome) {
+        let (job, outside) = (self.job, self.left_to_other_jobs());
+        let due = self
+            .rollout
+            .stages
+            .iter()
+            .zip(rows)
+            .filter(|(stage, row)| row.verdict != Verdict::Pass || stage.turn.is_some());
+        let due = due.map(|(stage, _)| stage);
+        job.set_outputs(due.clone());
+        // A turn has printed its own plan.
+        let stopped = self.rollout.stop.and_then(|(index, _)| self.rollout.stages.get(index));
+        let unshown = several::results(stopped.into_iter().filter(|stage| stage.turn.is_none()));
+        let _ = self.console.print(&unshown.render(Format::Text, false, self.console));
+        let result = self.result(failure.as_ref(), &list(rows, &[]), &outside);
+        self.console.quote(&format!("\n{result}").replace("\n> ", "\n").replace("\n>", "\n"));
+        job.summarize(&result);
+        job.summarize(&several::results(due).render(Format::Markdown, false, self.console));
+        for line in warnings(rows).into_iter().chain(outside_line(&outside)) {
+            job.annotate("warning", line.trim_start_matches("- "));
+        }
+        if let Some(Failure { headline, next_step }) = failure {
+            job.annotate("error", &format!("{headline}. {next_step}"));
+        }
+    }
+
+    /// The result as a coloured box. `outside` has the files that are left to other jobs.
+    pub(super) fn result(
+        &self,
+        failure: Option<&Failure>,
+        list: &str,
+        outside: &BTreeSet<String>,
+    ) -> String {
+        let (kind, headline) = match failure {
+            Some(failure) => ("CAUTION", failure.headline),
+            None if outside.is_empty() => ("NOTE", "The rollout has finished"),
+            None => ("WARNING", "This job has finished"),
+        };
+        let lines: Vec<_> = list.lines().map(str::to_owned).chain(outside_line(outside)).collect();
+        let mut paragraphs =
+            vec![format!("**{headline}** in {}.", self.job.run_link()), lines.join("\n")];
+        paragraphs.extend(failure.map(|failure| failure.next_step.clone()));
+        alert(kind, &paragraphs)
+    }
+
+    /// `rerun` is the only way in a workflow that nobody can start.
+    pub(super) fn how_to_resume(&self, rerun: &str) -> String {
+        match &self.job.how_to_resume {
+            Some(how) => format!("resume the rollout: {how}, or {rerun}"),
+            None => format!("resume the rollout: {rerun}"),
+        }
+    }
+
+    fn next_step(&self, stage: &Stage<'_>, cause: Cause, exit: Exit) -> String {
+        let (noun, resume) = (&self.job.noun, self.how_to_resume("re-run this job"));
+        let revert = format!("To call off the change instead, revert its {noun}.");
+        let manual = format!(
+            "To continue, start the manual run for that file. It shows the current plan, and applies it when you confirm its id. Then {resume}. {revert}"
+        );
+        let is_refused = stage.target.seen.as_ref().is_some_and(|seen| seen.need == Need::Refused);
+        let lacks_request = stage.target.reviews.first().is_some_and(|it| it.request.is_none());
+        match cause {
+            Cause::Outdated => self.after_handover(),
+            Cause::Unreviewed if is_refused => {
+                format!("Its plan is refused, and the log names any flag that it needs. {manual}")
+            }
+            Cause::Unreviewed if lacks_request && stage.target.is_in_push => format!(
+                "No {noun} with a comment by {} was found for this change. If one was merged just now, a re-run may find it. {manual}",
+                span(&self.job.account)
+            ),
+            Cause::Unreviewed => format!(
+                "A comment counts only if {} wrote it for the last commit of a {noun}, before the merge. {manual}",
+                span(&self.job.account)
+            ),
+            Cause::Changed | Cause::Undone => manual,
+            Cause::Failed if exit == Exit::Stale => manual,
+            Cause::Refused | Cause::Unseen => format!(
+                "Repair the cause, then {resume}. If that cluster needs a flag, such as `--bootstrap`, start the manual run for its file first."
+            ),
+            Cause::Stopped | Cause::FailedBefore => {
+                let review = stage.target.stopped_review().or(stage.target.reviews.first());
+                let whose =
+                    review.and_then(|it| it.request).map(|it| format!(" of {}{it}", self.job.sign));
+                format!(
+                    "The change{} waits for a person. If it is safe now, {resume}. {revert}",
+                    whose.unwrap_or_default()
+                )
+            }
+            Cause::Failed | Cause::Unwell => {
+                format!(
+                    "The log of the run has the details. Repair the cause, then {resume}. {revert}"
+                )
+            }
+        }
+    }
+
+    /// The newer run may be over, and does not continue a stopped rollout by itself.
+    fn after_handover(&self) -> String {
+        let newest = &self.newest;
+        let resume = self.how_to_resume("re-run that run");
+        let without_run = match self.job.how_to_resume {
+            Some(_) => "",
+            None => " If that commit has no run, push any change that starts one.",
+        };
+        format!(
+            "Only a run of the newer commit {newest} may apply the rest. If that run has ended without doing so, {resume}.{without_run}"
+        )
+    }
+
+    fn left_to_other_jobs(&self) -> BTreeSet<String> {
+        let requests = self.reviews.requests.values();
+        requests.flat_map(|request| waiting_files(request, self.fleet, &self.reviews)).collect()
+    }
+}
+
+fn outside_line(files: &BTreeSet<String>) -> Option<String> {
+    (!files.is_empty()).then(|| format!("{OUTSIDE}{}", spans(files)))
+}

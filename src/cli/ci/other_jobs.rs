@@ -1,0 +1,96 @@
+//! The clusters outside a job's `files`. It cannot see them, and knows them only from git and the comments.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::slice;
+
+use crate::base::finding::Finding;
+use crate::cli::ci::history;
+use crate::cli::ci::reviews::{Request, Reviews};
+use crate::cli::fleet::{Fleet, resolved};
+use crate::rollout::comment::Comment;
+use crate::rollout::decision::{Review, Target};
+
+/// A cluster that a comment lists.
+struct Listed {
+    /// Its file, as the comment names it.
+    file: String,
+    /// Where that file is now.
+    path: PathBuf,
+    review: Review,
+}
+
+/// The clusters of later jobs, if one of the job's `own` may hold them back.
+pub(super) fn later_clusters(
+    own: &[Target],
+    fleet: &Fleet,
+    reviews: &mut Reviews<'_>,
+) -> Result<Vec<Target>, Finding> {
+    let may_hold = |target: &Target| {
+        target.open_reviews().any(|review| review.request.is_some())
+            && target.verdict(true) != target.verdict(false)
+    };
+    if !own.iter().any(may_hold) {
+        return Ok(Vec::new());
+    }
+    let paths = by_written_order(fleet).unwrap_or_else(|| by_comments(fleet, reviews));
+    let mut later = Vec::new();
+    for others in read_each(&paths) {
+        for file in others.clusters().into_iter().filter(|it| !has(fleet, &it.real_path)) {
+            let reviews = reviews.under_any_name(file)?.into_iter().map(|(it, _)| it).collect();
+            later.push(Target { reviews, ..Target::default() });
+        }
+    }
+    Ok(later)
+}
+
+/// The files of a pull request whose reviewed changes this job cannot make, and no other job has made.
+pub(super) fn waiting_files(
+    request: &Request,
+    fleet: &Fleet,
+    reviews: &Reviews<'_>,
+) -> BTreeSet<String> {
+    let all = request.comments().flat_map(|comment| listed(comment, request, reviews));
+    let waits = |review: &Review| review.is_change() && !review.is_done && !review.is_used_up;
+    let waiting = all.filter(|it| waits(&it.review) && it.path.exists() && !has(fleet, &it.path));
+    waiting.map(|it| it.file).collect()
+}
+
+/// A path that was deleted has no clusters.
+pub(super) fn read_each(paths: &[PathBuf]) -> Vec<Fleet> {
+    let existing = paths.iter().filter(|path| path.exists());
+    existing.filter_map(|path| Fleet::read(slice::from_ref(path), true).ok()).collect()
+}
+
+fn by_written_order(fleet: &Fleet) -> Option<Vec<PathBuf>> {
+    let order = fleet.order.as_ref()?;
+    let first = fleet.clusters().into_iter().filter_map(|file| order.position(file)).min()?;
+    Some(order.paths.get(first..)?.to_vec())
+}
+
+/// A comment lists its clusters in their order. If it has none of this job's, all may come later.
+fn by_comments(fleet: &Fleet, reviews: &Reviews<'_>) -> Vec<PathBuf> {
+    let mut paths = BTreeSet::new();
+    for request in reviews.requests.values() {
+        for all in request.comments().map(|comment| listed(comment, request, reviews)) {
+            let earlier = all.iter().position(|it| has(fleet, &it.path)).unwrap_or(0);
+            let open = all.into_iter().skip(earlier).filter(|it| !it.review.is_done);
+            paths.extend(open.map(|it| it.path).filter(|path| path.is_file()));
+        }
+    }
+    paths.into_iter().collect()
+}
+
+fn listed(comment: &Comment, request: &Request, reviews: &Reviews<'_>) -> Vec<Listed> {
+    let since = reviews.commits.get(..request.age).unwrap_or_default();
+    let all = comment.files().map(|(position, file)| Listed {
+        path: history::path_after(since, resolved(file.as_ref())),
+        review: comment.review(position),
+        file,
+    });
+    all.collect()
+}
+
+fn has(fleet: &Fleet, path: &Path) -> bool {
+    fleet.files.iter().any(|file| file.real_path == path)
+}

@@ -1,0 +1,203 @@
+//! The results in a comment. Each job that applies has one: a marker, and the lines of a quotation.
+//!
+//! ```text
+//! <!-- etcdplan:result files=DIGEST state=STATE run=RUN stopped=RUN,RUN applied=1,2 unchanged=3 used=4 stop=COMMIT -->
+//! ```
+//!
+//! The clusters in `applied` and `unchanged` are done, and those in `used` have only had their change. `stop` may also be
+//! `none` or `undated`. A re-run of a run in `stopped` resumes the rollout.
+
+use std::collections::BTreeSet;
+
+use crate::rollout::comment::{Comment, RESULT, joined, list, word};
+use crate::rollout::stop::Stop;
+
+/// The beginning of the line that names the clusters which are left to other jobs. Later jobs look for it.
+pub(crate) const OUTSIDE: &str = "- Reviewed, but not done, and not among the files of this job: ";
+
+#[derive(Clone, Debug)]
+pub(super) struct JobResult {
+    pub marker: String,
+    pub text: String,
+}
+
+/// What a job writes into a comment.
+#[derive(Debug)]
+pub(crate) struct Update<'a> {
+    /// The digest of the job's `files`.
+    pub job: &'a str,
+    pub run: &'a str,
+    pub state: State,
+    pub applied: BTreeSet<usize>,
+    /// The other clusters that are done.
+    pub unchanged: BTreeSet<usize>,
+    pub used_up: BTreeSet<usize>,
+    pub stop: Option<Stop<String>>,
+    /// Whether a re-run of this run resumes the rollout.
+    pub may_resume: bool,
+    /// Whether clusters of the pull request are left to other jobs.
+    pub leaves_clusters: bool,
+    pub text: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "lowercase")]
+pub(crate) enum State {
+    Started,
+    Failed,
+    /// The job has ended well, and the request's changes were made by a rollout.
+    Applied,
+    /// The job has ended well, and had nothing to apply.
+    Finished,
+}
+
+impl Comment {
+    pub(crate) const fn has_result(&self) -> bool {
+        !self.results.is_empty()
+    }
+
+    /// The text of a job's result, unless that job has ended well.
+    pub(crate) fn unfinished_result(&self, job: &str) -> Option<&str> {
+        self.result_of(job).filter(|result| !result.has_ended_well()).map(|it| it.text.as_str())
+    }
+
+    /// The clusters that a job has applied.
+    pub(crate) fn applied(&self, job: &str) -> BTreeSet<usize> {
+        self.result_of(job).map(|result| list(&result.marker, "applied")).unwrap_or_default()
+    }
+
+    /// The stop of each job that has one. `job` is absent for a comment with another name than the job's.
+    pub fn stops(&self, job: Option<&str>, run: &str) -> Vec<Stop<String>> {
+        let stop = |result: &JobResult| {
+            // Another job of this very run is still at work, or has passed: a failed one would have ended the run.
+            let is_sibling =
+                word(&result.marker, "run") == Some(run) && word(&result.marker, "files") != job;
+            if is_sibling { result.recorded_stop() } else { result.stop() }
+        };
+        self.results.iter().filter_map(stop).collect()
+    }
+
+    pub(crate) fn stop_of(&self, job: &str) -> Option<Stop<String>> {
+        self.result_of(job)?.stop()
+    }
+
+    /// Whether a job has begun, and recorded no end.
+    pub(crate) fn is_being_applied(&self) -> bool {
+        self.results.iter().any(JobResult::lacks_end)
+    }
+
+    /// Whether an earlier attempt of this job and run has stopped here, so that somebody has repeated it on purpose.
+    pub fn has_stopped(&self, job: &str, run: &str) -> bool {
+        self.result_of(job).is_some_and(|result| result.stopped_runs().contains(run))
+    }
+
+    /// Drops what earlier jobs have said about the clusters of other jobs. Returns whether they said anything.
+    pub(crate) fn drop_outside_warnings(&mut self) -> bool {
+        let is_warning = |line: &str| line.trim_start_matches("> ").starts_with(OUTSIDE);
+        let mut has_dropped = false;
+        for result in self.results.iter_mut().filter(|it| it.text.lines().any(is_warning)) {
+            let kept: Vec<_> = result.text.lines().filter(|line| !is_warning(line)).collect();
+            result.text = kept.join("\n").replacen("> [!WARNING]", "> [!NOTE]", 1);
+            has_dropped = true;
+        }
+        has_dropped
+    }
+
+    /// Replaces a job's result, and keeps all that this has recorded.
+    pub(crate) fn update(&mut self, update: Update<'_>) {
+        let Update {
+            job,
+            run,
+            state,
+            mut applied,
+            mut unchanged,
+            mut used_up,
+            stop,
+            may_resume,
+            leaves_clusters,
+            text,
+        } = update;
+        let is_done = |position: &usize| self.results.iter().any(|it| it.has_done(*position));
+        let earlier = self.result_of(job);
+        let mut stopped = earlier.map(JobResult::stopped_runs).unwrap_or_default();
+        stopped.extend(may_resume.then(|| run.to_owned()));
+        applied.extend(self.applied(job).into_iter().filter(is_done));
+        unchanged.extend((1..=self.clusters().count()).filter(is_done));
+        let done = &applied | &unchanged;
+        used_up.extend(earlier.iter().flat_map(|it| list::<usize>(&it.marker, "used")));
+        let stop = match &stop {
+            None => "none",
+            Some(Stop::Undated) => "undated",
+            Some(Stop::At(commit)) => commit,
+        };
+        let down = earlier.and_then(|earlier| word(&earlier.marker, "down"));
+        let marker = format!(
+            "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} used={} stop={stop} -->",
+            down.map(|down| format!("down={down} ")).unwrap_or_default(),
+            joined(&stopped),
+            joined(&applied),
+            joined(&unchanged - &applied),
+            joined(&used_up - &done),
+        );
+        // Once all is done, the failure of a job that had other `files` is no longer true.
+        let is_over = done.len() == self.clusters().count() && !leaves_clusters;
+        let is_kept = |result: &JobResult| {
+            word(&result.marker, "files") != Some(job) && (!is_over || result.has_ended_well())
+        };
+        self.results.retain(is_kept);
+        self.results.push(JobResult { marker, text });
+    }
+
+    fn result_of(&self, job: &str) -> Option<&JobResult> {
+        self.results.iter().find(|result| word(&result.marker, "files") == Some(job))
+    }
+}
+
+impl JobResult {
+    fn has_ended_well(&self) -> bool {
+        matches!(word(&self.marker, "state"), Some("applied" | "finished"))
+    }
+
+    fn lacks_end(&self) -> bool {
+        word(&self.marker, "state") == Some("started")
+    }
+
+    fn stop(&self) -> Option<Stop<String>> {
+        if self.lacks_end() { Some(Stop::Undated) } else { self.recorded_stop() }
+    }
+
+    fn recorded_stop(&self) -> Option<Stop<String>> {
+        match word(&self.marker, "stop") {
+            Some("none") => None,
+            Some("undated") => Some(Stop::Undated),
+            Some(commit) => Some(Stop::At(commit.to_owned())),
+            // Before 0.5, a failure does not say whether the job had begun, and only its text shows a handover.
+            None => (!self.has_ended_well()
+                && !self.text.contains(": a newer commit has changed it"))
+            .then_some(Stop::Undated),
+        }
+    }
+
+    fn stopped_runs(&self) -> BTreeSet<String> {
+        // Before 0.4, there is no list.
+        let is_unlisted = word(&self.marker, "stopped").is_none() && !self.has_ended_well();
+        let own = word(&self.marker, "run").filter(|_| is_unlisted).map(str::to_owned);
+        list(&self.marker, "stopped").into_iter().chain(own).collect()
+    }
+
+    pub(super) fn has_done(&self, position: usize) -> bool {
+        let has = |key| word(&self.marker, key).is_some();
+        // etcdplan 0.2 has no lists.
+        if !has("stopped") && !has("down") {
+            return self.has_ended_well();
+        }
+        let lists = ["applied", "unchanged", "unmade", "withdrawn"];
+        let mut done: BTreeSet<usize> =
+            lists.iter().flat_map(|key| list(&self.marker, key)).collect();
+        // etcdplan 0.3 also lists the cluster that was changed, and then was not well.
+        if !has("stopped") && self.text.contains("**Stopped after**") {
+            done.pop_last();
+        }
+        done.contains(&position)
+    }
+}
