@@ -72,6 +72,10 @@ class GitHub:
         run_id = self.runs_by_commit.setdefault(push.after, next(run_ids))
         return self.start("apply", self.repository.clone(push.after), "push", event, run_id)
 
+    def resume(self) -> Job:
+        event = {"ref": "refs/heads/main"}
+        return self.start("apply", self.repository.clone("origin/main"), "workflow_dispatch", event)
+
     def check_in_merge_queue(self, *requests: Request) -> Job:
         """Checks the last of these requests, behind the others."""
         folder = self.repository.clone("origin/main")
@@ -110,6 +114,7 @@ class GitHub:
             f"--local-repository={CHECKOUT}={SOURCE}/tests/pipelines/checkout",
             f"--local-repository=OWNER/etcdplan@COMMIT={self.action}",
             f"--env=GITHUB_RUN_ID={run_id or job_id}",
+            f"--env=GITHUB_WORKFLOW_REF={self.repository.full_name}/.github/workflows/{workflow}.yml@refs/heads/main",
             f"--secret=GITHUB_TOKEN={gitea.tokens[self.account]}",
             *(f"--secret=ETCD_{user.upper()}_PASSWORD={password}" for user, password in PASSWORDS.items()),
         ]

@@ -41,6 +41,9 @@ class Story(unittest.TestCase):
         replace(self.shared, "  caFile: /etc/etcdplan/ca.crt # on the runner\n", "")
         replace(self.shared, "driver: { kind: ssh }\n", "")
         append(self.shared, QUICK_LOGINS)
+        # These clusters have no hosts to read.
+        replace(self.workflows / "drift.yml", "flags: --refresh", 'flags: ""')
+        replace(self.folder / ".gitlab-ci.yml", "FLAGS: --refresh", 'FLAGS: ""')
         # The example's own clusters stay, and cannot be reached: a job that plans an untouched cluster fails.
 
     def new_cluster(self, name: str, voters: int = 1) -> Cluster:
@@ -59,6 +62,12 @@ class Story(unittest.TestCase):
         """For the stories that plan every cluster."""
         for name in "dev/eu", "staging/eu", "prod/eu", "prod/us":
             (self.folder / f"clusters/{name}.yaml").unlink()
+
+    def give_production_its_own_job(self, earlier: str) -> None:
+        workflow = self.workflows / "apply.yml"
+        job = workflow.read_text().split("  apply:\n")[1]
+        replace(workflow, "files: clusters", f"files: clusters/{earlier}")
+        append(workflow, "  prod:\n    needs: apply\n" + job.replace("files: clusters", "files: clusters/prod"))
 
     def reviewed(self, branch: str = "change") -> Request:
         """Opens a pull request with all edits, and plans it."""

@@ -115,7 +115,7 @@ class Merges(Story):
         append(staging.file, "# It has moved.\n")
         staging.file.rename(staging.file.with_name("west.yaml"))
         renamed = self.repository.push()
-        self.github.apply(push).fails(f"The run of {renamed.after} goes on")
+        self.github.apply(push).fails(f"a run of the newer commit {renamed.after}")
         for push in renamed, self.repository.push():
             self.github.apply(push).fails("`clusters/staging/west.yaml`: no comment of a merged request")
         self.assertEqual(production.members(), [0])
@@ -184,20 +184,17 @@ class Merges(Story):
         self.assertEqual(dev.members(), [0, 5])
 
     def test_each_environment_has_its_own_job(self) -> None:
-        workflow = self.workflows / "apply.yml"
-        job = workflow.read_text().split("  apply:\n")[1]
-        replace(workflow, "files: clusters", "files: clusters/dev")
-        append(workflow, "  prod:\n    needs: apply\n" + job.replace("files: clusters", "files: clusters/prod"))
+        self.give_production_its_own_job("dev")
         dev, production = self.cluster("dev/eu"), self.cluster()
         dev.add_learner()
         production.add_learner()
         request = self.reviewed()
-        self.github.apply(self.repository.merge(request)).passes()
+        self.github.apply(self.repository.merge(request)).passes("not among the files of this job: `clusters/prod/")
         self.assert_comment(request, "Applied: `clusters/dev/eu.yaml`", "Applied: `clusters/prod/eu.yaml`")
-        self.assert_comment(request, "not among the files of this job: `clusters/prod/eu.yaml`")
+        self.assertNotIn("not done", self.repository.comment(request))
         self.assertEqual([dev.members(), production.members()], [[0, 5], [0, 5]])
 
-    def test_the_last_release_begins_a_rollout(self) -> None:
+    def test_an_older_release_begins_a_rollout(self) -> None:
         dev, staging, production = self.cluster("dev/eu"), self.cluster("staging/eu", voters=3), self.cluster()
         for workflow in "plan.yml", "apply.yml":
             replace(

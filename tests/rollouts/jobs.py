@@ -60,8 +60,11 @@ class Runner:
     def plan(self, job: Job, request: Request, commit: str, answer: Answer) -> tuple[bool, str]:
         return self.run("plan", job, commit, self.variables(request, commit, 1), answer)
 
-    def apply(self, job: Job, merge: Merge, answer: Answer) -> tuple[bool, str]:
-        return self.run("apply", job, merge.commit, self.variables(merge, merge.commit, 100 + merge.position), answer)
+    def apply(self, job: Job, merge: Merge, answer: Answer, resume_id: int | None = None) -> tuple[bool, str]:
+        variables = self.variables(merge, merge.commit, resume_id or 100 + merge.position)
+        if resume_id:
+            variables |= {"ETCDPLAN_CI_RESUME": "true", "GITHUB_EVENT_NAME": "workflow_dispatch"}
+        return self.run("apply", job, merge.commit, variables, answer)
 
     def run(self, command: str, job: Job, commit: str, event: dict[str, str], answer: Answer) -> tuple[bool, str]:
         """Returns whether the job is green, and its log."""

@@ -4,7 +4,7 @@ import json
 import subprocess
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 
@@ -30,6 +30,9 @@ class Run:
 
     merge: Merge
     green_jobs: int = 0
+    # Set if a person has started the workflow.
+    resume_id: int | None = None
+    started_jobs: set[Job] = field(default_factory=set)
 
 
 class Sequence:
@@ -55,7 +58,7 @@ class Sequence:
         if self.chance(0.7):
             self.break_cluster()
         events = {self.change: 4, self.rerun: 2, self.repair: 1.5, self.break_cluster: 1, self.drift: 1}
-        events |= {self.push: 1, self.apply_manually: 0.5}
+        events |= {self.push: 1, self.apply_manually: 0.5, self.resume: 1}
         self.change()
         for event in self.random.choices(list(events), list(events.values()), k=4):
             event()
@@ -220,22 +223,28 @@ class Sequence:
         self.tell("a re-run, from job", f"{run.green_jobs + 1} of push {run.merge.position}")
         self.start(run)
 
+    def resume(self) -> None:
+        self.tell("somebody starts the workflow")
+        self.start(Run(self.forge.merges[-1], resume_id=1000 + len(self.story)))
+
     def start(self, run: Run, is_calm: bool = False) -> None:
         """Runs the jobs that are not green yet, until one fails."""
         for job in self.apply_jobs[run.green_jobs :]:
             if run.green_jobs and not is_calm and self.chance(0.25):
                 self.tell("the next job is rejected")
                 return
-            is_green = self.apply(run.merge, job, None if is_calm or self.chance(0.8) else self.random.choice(MISHAPS))
+            is_green = self.apply(run, job, None if is_calm or self.chance(0.8) else self.random.choice(MISHAPS))
             self.tell("a job passes:" if is_green else "a job fails:", f"{job.clusters} of push {run.merge.position}")
-            for name in self.invariants.after_job(run.merge, job, is_green):
+            is_by_a_person = run.resume_id is not None or job in run.started_jobs
+            run.started_jobs.add(job)
+            for name in self.invariants.after_job(run.merge, job, is_green, is_by_a_person):
                 is_own = self.forge.last_touch(name) is run.merge
                 self.tell("  it has changed" if is_own else "  for an earlier merge, it has changed", name)
             if not is_green:
                 return
             run.green_jobs += 1
 
-    def apply(self, merge: Merge, job: Job, mishap: str | None) -> bool:
+    def apply(self, run: Run, job: Job, mishap: str | None) -> bool:
         calls, unlucky = 0, self.random.randrange(2, 9)
 
         def answer(call: Call) -> tuple[int, str]:
@@ -248,5 +257,5 @@ class Sequence:
                 return 1, "HTTP 403" if mishap == MISHAPS[2] else "HTTP 502"
             return 0, json.dumps(self.forge.answer(*call.api(), call.input))
 
-        is_green, self.last_log = self.runners["apply"].apply(job, merge, answer)
+        is_green, self.last_log = self.runners["apply"].apply(job, run.merge, answer, run.resume_id)
         return is_green
