@@ -98,7 +98,7 @@ pub(crate) fn between(
         };
     let Pairing { kept, missing, mut surplus } = pair(topology, live)?;
     let mut refusals: Vec<_> = asked.unknown(topology).collect();
-    let (mut changes, keeps_any) = (Vec::new(), !kept.is_empty());
+    let mut changes = Vec::new();
     let keeps_a_version = kept.iter().any(|(_, old)| old.version.is_some());
     for (wanted, old) in kept {
         let machine = match wanted.data {
@@ -122,7 +122,7 @@ pub(crate) fn between(
         };
         // A member that is new or was down runs beside the old one for a while. If a running member stays, its own refusal
         // says the same.
-        let beside = old.filter(|_| !keeps_a_version && (keeps_any || wanted.is_some()));
+        let beside = old.filter(|_| !keeps_a_version);
         refusals.extend(
             beside.and_then(|old| refuse_version(&old.to_string().into(), old, topology, live)),
         );
