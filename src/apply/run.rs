@@ -190,7 +190,11 @@ impl<'p> Run<'p> {
 
     /// `Err` has the findings that block the next action.
     fn decide(&mut self, observed: &Observed) -> Result<Decision, Vec<Finding>> {
-        let seen = observed.look.cluster.as_ref().map_err(Clone::clone)?;
+        let seen = observed
+            .look
+            .cluster
+            .as_ref()
+            .map_err(|silence| self.failed_restart().unwrap_or_else(|| silence.clone()))?;
         let cluster = &self.without_clean_ups(seen)?;
         self.find_step(cluster, observed.unfinished_upkeep)?;
         let Some(step) = &self.current().cloned() else { return Ok(Decision::AllDone) };
@@ -214,6 +218,15 @@ impl<'p> Run<'p> {
         judge(cluster, &wanted, evidence, &self.plan.limits)?;
         stale::health::check_margin(step, &wanted, cluster)?;
         Ok(Decision::Perform(action.clone()))
+    }
+
+    /// If the restart of a cluster's only voter has failed, no member will answer again.
+    fn failed_restart(&self) -> Option<Vec<Finding>> {
+        let (sent, before) = self.turn.sent.as_ref().zip(self.plan.stages.get(self.done()))?;
+        let is_only_voter = before.voters().all(|(name, _)| *name == sent.member);
+        let why =
+            self.turn.answer.clone()?.err().filter(|why| why.severity >= Severity::Refusal)?;
+        (is_only_voter && matches!(sent.op(), Op::Restart { .. })).then(|| why.into())
     }
 
     /// Makes the first step that is not done the current one.

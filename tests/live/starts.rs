@@ -35,3 +35,15 @@ fn a_wrapper_that_keeps_a_removed_setting_stops_the_run() {
     apply("without", 0);
     desk.run("plan -f sandbox/without.yaml --detailed-exitcode", 0);
 }
+
+#[test]
+fn an_only_voter_that_does_not_start_again_stops_the_run_with_its_log() {
+    let desk = Desk::new(&Program::all().pop().unwrap());
+    desk.start_sandbox(1);
+    desk.edit("topology.yaml", "bad.yaml", |file| {
+        file["policy"]["allowOutage"] = true.into();
+        file["host"]["env"]["ETCD_LOG_OUTPUTS"] = "/no/such/directory/etcd.log".into();
+    });
+    let stopped = desk.run("apply -f sandbox/bad.yaml --yes", 5);
+    assert!(stopped.contains("no such file") && !stopped.contains("waited for"), "{stopped}");
+}
