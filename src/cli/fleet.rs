@@ -96,6 +96,11 @@ impl Fleet {
         (!is_chosen && places(changing) < changing.len()).then_some(order::BY_NAME)
     }
 
+    /// Whether it has the file with this [`resolved`] path.
+    pub(super) fn has(&self, path: &Path) -> bool {
+        self.files.iter().any(|file| file.real_path == path)
+    }
+
     /// The files that are not shared. An invalid file may be a cluster's, so it is among them.
     pub(super) fn clusters(&self) -> Vec<&FleetFile> {
         let is_cluster = |file: &&FleetFile| match file.contents {

@@ -54,7 +54,7 @@ pub enum Need {
 /// What a pull request's comment has of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Review {
-    /// `None`: it is a direct push, or a pull request that no job has commented on.
+    /// `None`: it is a direct push, or a pull request that is older than the pipeline.
     pub request: Option<u64>,
     /// How many commits are newer than its merge.
     pub age: usize,

@@ -58,7 +58,7 @@ class Review(Story):
         request = self.reviewed()
         self.github.account = gitea.BOT
         self.github.apply(self.repository.merge(request)).fails()
-        self.assert_comment(request, "only if `ci-bot` has written it", "start the manual run")
+        self.assert_comment(request, "with a comment by `ci-bot` was found", "start the manual run")
         self.assertEqual(cluster.members(), [0])
 
     def test_the_comment_is_for_an_older_commit(self) -> None:
@@ -116,7 +116,7 @@ class Review(Story):
         old = self.repository.merge(reverted)
         cluster.remove_learner()
         newer = self.repository.merge(self.reviewed("revert"))
-        self.github.apply(old).fails(f"The run of {newer.after} goes on")
+        self.github.apply(old).fails(f"a run of the newer commit {newer.after}")
         self.github.apply(newer).passes("Nothing left to do")
         self.assert_comment(reverted, " state=finished ")
         self.assertEqual(cluster.members(), [0])
@@ -158,6 +158,7 @@ class Review(Story):
         push = self.repository.merge(request)
         review = self.repository.comment(request)
         files = run("sh", "-c", "echo clusters | git hash-object --stdin")[:12]
+        self.github.runs_by_commit[push.after] = 1
         for state, members in ("applied", [0]), ("failed", [0, 5]):
             result = f"<!-- etcdplan:result files={files} state={state} run=1 -->\n> [!NOTE]\n> **The old result**\n"
             self.repository.edit_comment(request, f"{review}\n{result}")

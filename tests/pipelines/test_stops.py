@@ -11,15 +11,15 @@ from story import Hook, Story
 
 
 class Stops(Story):
-    def two_clusters(self) -> tuple[Cluster, Cluster]:
+    def two_clusters(self, voters: int = 1) -> tuple[Cluster, Cluster]:
         self.delete_examples()
-        return self.cluster("staging/eu"), self.cluster()
+        return self.cluster("staging/eu", voters), self.cluster()
 
     def fail_in_staging(self, staging: Cluster, production: Cluster) -> Request:
         """Reviews a change of both clusters, whose hook fails in staging."""
         self.hook = Hook(staging)
         self.hook.end(1)
-        staging.replace_voter(0, 1)
+        staging.replace_voter(2, 3)
         production.add_learner()
         return self.reviewed()
 
@@ -28,7 +28,7 @@ class Stops(Story):
         staging.apply_by_hand()
 
     def test_the_last_release_stops_and_this_one_resumes(self) -> None:
-        staging, production = self.two_clusters()
+        staging, production = self.two_clusters(voters=3)
         self.github.action = released_action("2985948c")
         with mock.patch.dict(os.environ, PATH=f"{os.environ['RELEASED']}:{os.environ['PATH']}"):
             request = self.fail_in_staging(staging, production)
@@ -44,7 +44,7 @@ class Stops(Story):
         self.assertNotIn("Stopped", self.repository.comment(request))
 
     def test_gitlab_resumes_with_an_input(self) -> None:
-        staging, production = self.two_clusters()
+        staging, production = self.two_clusters(voters=3)
         self.gitlab.apply(self.repository.merge(self.fail_in_staging(staging, production))).fails()
         self.repair(staging)
         self.gitlab.apply(self.repository.push()).fails("!1 waits for a person", "with the input `resume`")
@@ -54,7 +54,7 @@ class Stops(Story):
 
     def test_a_fix_resumes_the_rollout_in_every_job(self) -> None:
         self.give_production_its_own_job("staging")
-        staging, production = self.two_clusters()
+        staging, production = self.two_clusters(voters=3)
         self.github.apply(self.repository.merge(self.fail_in_staging(staging, production))).fails()
         replace(staging.file, "'echo ", "'exit; echo ")
         fix = self.reviewed("fix")
@@ -64,14 +64,38 @@ class Stops(Story):
 
     def test_a_revert_in_staging_resumes_nothing(self) -> None:
         self.give_production_its_own_job("staging")
-        staging, production = self.two_clusters()
+        staging, production = self.two_clusters(voters=3)
         before = staging.file.read_text()
         self.github.apply(self.repository.merge(self.fail_in_staging(staging, production))).fails()
-        staging.file.write_text(before)
+        staging.file.write_text(f"{before}# Taken out again.\n")
         revert = self.reviewed("revert")
         self.assert_comment(revert, "Held back by #1.")
         self.github.apply(self.repository.merge(revert)).fails("#1 waits for a person")
-        self.assertEqual([staging.members(), production.members()], [[0], [0]])
+        self.assertEqual([staging.members(), production.members()], [[0, 1, 2], [0]])
+
+    def test_a_misspelt_path_releases_nothing(self) -> None:
+        self.give_production_its_own_job("stagin")
+        staging, production = self.two_clusters()
+        staging.add_learner()
+        production.add_learner()
+        self.github.apply(self.repository.merge(self.reviewed())).fails("`clusters/stagin` does not exist")
+        self.assertEqual(production.members(), [0])
+
+    def test_a_merge_without_any_job_holds_production_until_staging_is_deleted(self) -> None:
+        self.give_production_its_own_job("staging")
+        (self.folder / "clusters/etcdplan-order.txt").unlink()
+        staging, production = self.two_clusters()
+        append(self.shared, "# The pipeline works.\n")
+        self.github.apply(self.repository.merge(self.reviewed("first"))).passes()
+        staging.add_learner()
+        production.add_learner()
+        self.repository.merge(self.repository.open("unplanned"))
+        append(production.file, "# A remark.\n")
+        self.github.apply(self.repository.merge(self.reviewed())).fails("**Stopped at** `clusters/staging/eu.yaml`")
+        self.assertEqual(production.members(), [0])
+        staging.file.unlink()
+        self.github.apply(self.repository.push()).passes()
+        self.assertEqual(production.members(), [0, 5])
 
     def test_a_bypassed_check_holds_production_until_the_policy_allows_the_outage(self) -> None:
         self.give_production_its_own_job("staging")

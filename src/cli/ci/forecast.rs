@@ -105,6 +105,7 @@ impl Forecast {
         let requests = names(if awaited.is_empty() { &open } else { &awaited }, job);
         let comments = awaited.iter().filter_map(|it| reviews.requests.get(it));
         let is_running = comments.flat_map(Request::comments).any(Comment::is_being_applied);
+        let is_stopped = target.open_reviews().any(|review| review.stop_age.is_some());
         let included = format!(
             "the plan here includes the change of {requests}, which may still wait. If this {} undoes a part of that change, plan again after its rollout",
             job.noun
@@ -116,13 +117,19 @@ impl Forecast {
             }
             Verdict::Stop(Cause::Stopped | Cause::FailedBefore) if is_running => {
                 self.hold.get_or_insert(format!("Waits for {requests}."));
-                let running = format!("{requests} is being applied. If its run stops, this cluster holds back all after it until somebody resumes the rollout");
-                Some(if target.is_in_push { format!("{included}. {running}") } else { running })
+                Some(if target.is_in_push {
+                    format!("{included}. **If that rollout stops, a merge after the stop resumes it for this cluster**")
+                } else {
+                    format!("{requests} is being applied. If its run stops, this cluster holds back all after it until somebody resumes the rollout")
+                })
             }
             Verdict::Stop(_) if !open.is_empty() => {
                 self.hold.get_or_insert(format!("Held back by {requests}."));
                 Some(format!("the rollout of {requests} has not got past this cluster, which holds back all after it"))
             }
+            Verdict::Apply if target.is_in_push && is_stopped && !awaited.is_empty() => Some(format!(
+                "the rollout of {requests} has stopped. **The merge resumes it for this cluster,** with the plan below"
+            )),
             Verdict::Apply if !awaited.is_empty() => {
                 let when = if self.hold.is_some() {
                     "once nothing holds it back, the next run"

@@ -4,9 +4,9 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cli::ci::job::Job;
-use crate::cli::fleet::{ChangedPaths, FleetFile, resolved};
+use crate::cli::fleet::{ChangedPaths, Fleet, FleetFile, resolved};
 
 /// A review that is older than this many commits counts as absent.
 const DEPTH: &str = "--max-count=2000";
@@ -76,10 +76,42 @@ pub(super) fn path_after(commits: &[Commit], path: PathBuf) -> PathBuf {
     })
 }
 
-/// The files that differ between a commit and the checkout.
-pub(super) fn changed_since(job: &Job, commit: &str) -> Result<ChangedPaths, Finding> {
-    let diff = ["diff", "--name-only", "--relative", "--no-renames", "-z", commit, "HEAD", "--"];
+/// Whether a cluster's files say the same in the checkout as at this commit. Comments and layout do not count.
+pub(super) fn is_as_at(job: &Job, commit: &str, file: &FleetFile) -> Result<bool, Finding> {
+    let diff = ["diff", "--name-status", "--relative", "--no-renames", "-z", commit, "HEAD", "--"];
     let output = job.git(&diff.map(OsStr::new))?;
-    let names = output.split(|byte| *byte == 0).filter(|name| !name.is_empty());
-    Ok(ChangedPaths(names.map(|name| resolved(OsStr::from_bytes(name).as_ref())).collect()))
+    let mut fields = output.split(|byte| *byte == 0);
+    while let Some((status, name)) = fields.next().zip(fields.next().map(OsStr::from_bytes)) {
+        let values = |commit: &str| {
+            let text =
+                job.git(&["show".as_ref(), format!("{commit}:./{}", name.display()).as_ref()]);
+            text.ok().and_then(|text| serde_yaml::from_slice::<serde_yaml::Value>(&text).ok())
+        };
+        if ChangedPaths([resolved(name.as_ref())].into()).touches(file)
+            && (status != b"M" || values(commit) != values("HEAD"))
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// A job whose path is misspelt, or whose clusters have moved away, would pass and so release the later jobs.
+pub(super) fn check_exists_or_is_deleted(
+    commits: &[Commit],
+    path: &Path,
+    fleet: &Fleet,
+) -> Result<(), Finding> {
+    let real = resolved(path);
+    let mut former =
+        commits.iter().flat_map(|it| &it.changed.0).filter(|it| it.starts_with(&real)).peekable();
+    let has_left_job = |old: &PathBuf| {
+        let new = path_after(commits, old.clone());
+        new.exists() && !fleet.has(&new)
+    };
+    if path.exists() || (former.peek().is_some() && !former.any(has_left_job)) {
+        return Ok(());
+    }
+    Err(Finding::error(code::USAGE, format!("`{}` does not exist", path.display()))
+        .help("correct the job's `files`"))
 }

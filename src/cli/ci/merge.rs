@@ -54,6 +54,9 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
     let see = async |file| Sighting::live(file, false, flags, console).await;
     let rollout = Rollout::survey(fleet, &fleet.at_least_one_cluster()?, see)?;
     let mut run = Run::new(job, fleet, rollout, console)?;
+    for path in &args.file {
+        history::check_exists_or_is_deleted(&run.reviews.commits, path, fleet)?;
+    }
     let due = run.rollout.stages.iter().filter(|it| it.target.verdict(false) == Verdict::Apply);
     let due: Vec<_> = due.map(|stage| stage.file).collect();
     job.warn_of_unknown_order(fleet, &args.file, &due);

@@ -1,7 +1,7 @@
 //! The clusters outside a job's `files`. It cannot see them, and knows them only from git and the comments.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::slice;
 
 use crate::base::finding::Finding;
@@ -33,10 +33,10 @@ pub(super) fn later_clusters(
     if !own.iter().any(may_hold) {
         return Ok(Vec::new());
     }
-    let paths = by_written_order(fleet).unwrap_or_else(|| by_comments(fleet, reviews));
+    let paths = by_written_order(fleet).unwrap_or_else(|| by_comments(reviews));
     let mut later = Vec::new();
     for others in read_each(&paths) {
-        for file in others.clusters().into_iter().filter(|it| !has(fleet, &it.real_path)) {
+        for file in others.clusters().into_iter().filter(|it| !fleet.has(&it.real_path)) {
             let reviews = reviews.under_any_name(file)?.into_iter().map(|(it, _)| it).collect();
             later.push(Target { reviews, ..Target::default() });
         }
@@ -52,7 +52,7 @@ pub(super) fn waiting_files(
 ) -> BTreeSet<String> {
     let all = request.comments().flat_map(|comment| listed(comment, request, reviews));
     let waits = |review: &Review| review.is_change() && !review.is_done && !review.is_used_up;
-    let waiting = all.filter(|it| waits(&it.review) && it.path.exists() && !has(fleet, &it.path));
+    let waiting = all.filter(|it| waits(&it.review) && it.path.exists() && !fleet.has(&it.path));
     waiting.map(|it| it.file).collect()
 }
 
@@ -68,17 +68,13 @@ fn by_written_order(fleet: &Fleet) -> Option<Vec<PathBuf>> {
     Some(order.paths.get(first..)?.to_vec())
 }
 
-/// A comment lists its clusters in their order. If it has none of this job's, all may come later.
-fn by_comments(fleet: &Fleet, reviews: &Reviews<'_>) -> Vec<PathBuf> {
-    let mut paths = BTreeSet::new();
-    for request in reviews.requests.values() {
-        for all in request.comments().map(|comment| listed(comment, request, reviews)) {
-            let earlier = all.iter().position(|it| has(fleet, &it.path)).unwrap_or(0);
-            let open = all.into_iter().skip(earlier).filter(|it| !it.review.is_done);
-            paths.extend(open.map(|it| it.path).filter(|path| path.is_file()));
-        }
-    }
-    paths.into_iter().collect()
+/// Only the workflow then knows the order of its jobs, so any unfinished cluster may come later.
+fn by_comments(reviews: &Reviews<'_>) -> Vec<PathBuf> {
+    let all = reviews.requests.values().flat_map(|request| {
+        request.comments().flat_map(|comment| listed(comment, request, reviews))
+    });
+    let open = all.filter(|it| !it.review.is_done && it.path.is_file());
+    open.map(|it| it.path).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn listed(comment: &Comment, request: &Request, reviews: &Reviews<'_>) -> Vec<Listed> {
@@ -89,8 +85,4 @@ fn listed(comment: &Comment, request: &Request, reviews: &Reviews<'_>) -> Vec<Li
         file,
     });
     all.collect()
-}
-
-fn has(fleet: &Fleet, path: &Path) -> bool {
-    fleet.files.iter().any(|file| file.real_path == path)
 }

@@ -95,7 +95,10 @@ fn plan<'f>(
     let plans = own.clone().map(|stage| stage.plan.clone()).collect();
     let (results, exit) = plan::report(&touched, plans, names, args, console)?;
     let mut markdown = results.render(Format::Markdown, false, console);
-    let changing: Vec<_> = own.filter(|stage| stage.differs()).map(|stage| stage.file).collect();
+    let changing: Vec<_> = own
+        .filter(|stage| stage.differs() || stage.plan.is_err())
+        .map(|stage| stage.file)
+        .collect();
     if let Some(words) = job.warn_of_unknown_order(fleet, &args.file, &changing) {
         markdown = format!("{markdown}\n{}\n", alert("WARNING", &[words]));
     }

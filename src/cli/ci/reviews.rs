@@ -1,6 +1,6 @@
 //! Finds the reviews of a cluster: the comments of the requests that have touched its file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
@@ -25,6 +25,8 @@ pub(super) struct Reviews<'j> {
     pub commits: Vec<Commit>,
     /// The request of each commit that was asked about, by the commit's index.
     numbers: BTreeMap<usize, Option<u64>>,
+    /// The commits that only their time connects with a pull request.
+    guessed: BTreeSet<usize>,
     pub requests: BTreeMap<u64, Request>,
 }
 
@@ -67,7 +69,13 @@ impl Request {
 impl<'j> Reviews<'j> {
     pub(super) fn new(job: &'j Job, commit: &str) -> Result<Self, Finding> {
         let commits = history::read(job, commit)?;
-        Ok(Self { job, commits, numbers: BTreeMap::new(), requests: BTreeMap::new() })
+        Ok(Self {
+            job,
+            commits,
+            numbers: BTreeMap::new(),
+            guessed: BTreeSet::new(),
+            requests: BTreeMap::new(),
+        })
     }
 
     /// As the run after the merge of the job's pull request will find them, without that request's own review.
@@ -101,6 +109,11 @@ impl<'j> Reviews<'j> {
                 continue;
             }
             let number = self.request_of(index)?;
+            let lists_it =
+                |request: &Request| request.comments().any(|it| position_of(it, &path).is_some());
+            let number = number.filter(|it| {
+                !self.guessed.contains(&index) || self.requests.get(it).is_some_and(lists_it)
+            });
             if number.is_some() && number == last {
                 continue;
             }
@@ -113,6 +126,10 @@ impl<'j> Reviews<'j> {
             if is_done {
                 break;
             }
+        }
+        // A pull request without a comment is not older than the pipeline if an earlier one has a comment.
+        for (review, place) in all.iter_mut().rev().skip_while(|(it, _)| it.request.is_none()) {
+            review.request = place.as_ref().map(|place| place.number);
         }
         Ok(all)
     }
@@ -154,11 +171,14 @@ impl<'j> Reviews<'j> {
 
     /// Whether the job's checkout has a cluster's files as they were before this pull request.
     pub(super) fn is_reverted(&self, number: u64, file: &FleetFile) -> Result<bool, Finding> {
-        let first = self.numbers.iter().rfind(|(_, it)| **it == Some(number));
-        let Some(before) = first.and_then(|(index, _)| self.commits.get(index + 1)) else {
-            return Ok(false);
-        };
-        Ok(!history::changed_since(self.job, &before.id)?.touches(file))
+        // A pull request that was rebased has several commits.
+        let commits = self.numbers.iter().filter(|(_, it)| **it == Some(number));
+        for before in commits.filter_map(|(index, _)| self.commits.get(index + 1)) {
+            if history::is_as_at(self.job, &before.id, file)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The number of the request that has brought the commit with this index.
@@ -176,7 +196,10 @@ impl<'j> Reviews<'j> {
         let number = match merge {
             Some(merge) if self.requests.contains_key(&merge.number) => Some(merge.number),
             Some(merge) => Some(self.load(merge.clone(), index)?),
-            None if is_rebased => self.request_of(index - 1)?,
+            None if is_rebased => {
+                self.guessed.insert(index);
+                self.request_of(index - 1)?
+            }
             None => None,
         };
         self.numbers.insert(index, number);

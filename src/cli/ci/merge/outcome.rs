@@ -10,7 +10,7 @@ use crate::cli::ci::merge::Run;
 use crate::cli::ci::other_jobs::waiting_files;
 use crate::report::rollout::{Row, alert, list, span, spans, warnings};
 use crate::rollout::comment::OUTSIDE;
-use crate::rollout::decision::{Cause, Need, Verdict};
+use crate::rollout::decision::{Cause, Need, Review, Verdict};
 use crate::rollout::stop::JobEnd;
 
 /// What has ended a job, if no cluster has.
@@ -136,7 +136,7 @@ impl Run<'_> {
 
     fn next_step(&self, stage: &Stage<'_>, cause: Cause, exit: Exit) -> String {
         let (noun, resume) = (&self.job.noun, self.how_to_resume("re-run this job"));
-        let revert = format!("To call off the change instead, revert its {noun}.");
+        let revert = format!("To call off the change instead, revert its whole {noun}.");
         let manual = format!(
             "To continue, start the manual run for that file. It shows the current plan, and applies it when you confirm its id. Then {resume}. {revert}"
         );
@@ -157,17 +157,23 @@ impl Run<'_> {
             ),
             Cause::Changed | Cause::Undone => manual,
             Cause::Failed if exit == Exit::Stale => manual,
+            Cause::Unseen if stage.file.contents.is_err() => {
+                format!("Correct that file in a new {noun}. {revert}")
+            }
             Cause::Refused | Cause::Unseen => format!(
                 "Repair the cause, then {resume}. If that cluster needs a flag, such as `--bootstrap`, start the manual run for its file first."
             ),
             Cause::Stopped | Cause::FailedBefore => {
-                let review = stage.target.stopped_review().or(stage.target.reviews.first());
-                let whose =
-                    review.and_then(|it| it.request).map(|it| format!(" of {}{it}", self.job.sign));
-                format!(
-                    "The change{} waits for a person. If it is safe now, {resume}. {revert}",
-                    whose.unwrap_or_default()
-                )
+                let name = |review: &Review| Some(format!("{}{}", self.job.sign, review.request?));
+                let newest = stage.target.reviews.first().and_then(name).unwrap_or_default();
+                match stage.target.stopped_review().and_then(name).filter(|it| *it != newest) {
+                    Some(stopped) => format!(
+                        "{newest} may have been merged before the rollout of {stopped} stopped. To apply the plan of {newest}, {resume}."
+                    ),
+                    None => format!(
+                        "The change of {newest} waits for a person. If it is safe now, {resume}. {revert}"
+                    ),
+                }
             }
             Cause::Failed | Cause::Unwell => {
                 format!(
