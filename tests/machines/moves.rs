@@ -47,7 +47,13 @@ pub(crate) fn of_the_only_voter(layout: &Layout) {
     let log = give_the_log_a_directory(layout, 1);
     keep_only_h1();
     let id = status(1).id;
+    // The policy allows its restart, and not its move.
+    let before = process(1);
+    operator::edit(|file| file["policy"]["allowOutage"] = true.into());
+    apply("--restart h1", 0).mentions(&["allowed by `policy.allowOutage`"]);
+    assert_ne!(process(1), before);
     send(1, 4);
+    apply("", 3).mentions(&["E0311"]);
     write(4, "/var/lib/etcdplan", "not a folder");
     apply("--allow-outage", 5).mentions(&["E0532"]);
     await_health(1);
