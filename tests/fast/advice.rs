@@ -82,7 +82,9 @@ fn all_advice_is_followed() {
         } else {
             let (file, test) = line.split_once(' ').unwrap();
             let tests = fs::read_to_string(file).unwrap_or_default();
-            assert!(tests.contains(&format!("fn {test}(")), "there is no test {line}");
+            let is_defined =
+                ["fn", "def"].iter().any(|word| tests.contains(&format!("{word} {test}(")));
+            assert!(is_defined, "there is no test {line}");
         }
     }
     let mut forgotten = String::new();

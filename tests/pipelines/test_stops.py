@@ -80,6 +80,10 @@ class Stops(Story):
         production.add_learner()
         self.github.apply(self.repository.merge(self.reviewed())).fails("`clusters/stagin` does not exist")
         self.assertEqual(production.members(), [0])
+        replace(self.workflows / "apply.yml", "clusters/stagin", "clusters/staging")
+        self.repository.push()
+        self.github.resume().passes()
+        self.assertEqual([staging.members(), production.members()], [[0, 5], [0, 5]])
 
     def test_a_merge_without_any_job_holds_production_until_staging_is_deleted(self) -> None:
         self.give_production_its_own_job("staging")
