@@ -90,6 +90,7 @@ fn read_input(args: &Apply, console: Console) -> Result<(Wanted, Input), Vec<Fin
         return Ok((Wanted::of_plan(&plan)?, Input::SavedPlan(plan.into())));
     }
     let wanted = file::topology(args.file.first().map_or("-".as_ref(), PathBuf::as_path))?;
+    wanted.check_policy()?;
     let request = request(&wanted, &args.requests, args.hosts);
     Ok((wanted, Input::File(request.into())))
 }

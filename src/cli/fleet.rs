@@ -59,9 +59,20 @@ impl Fleet {
         Ok(Self { skipped_folders: listing.warning(&read), files, order: None, is_recursive })
     }
 
+    /// The same for a change, so a file that violates its `policy` is invalid.
+    pub(super) fn for_change(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
+        let mut fleet = Self::read(paths, is_recursive)?;
+        for file in &mut fleet.files {
+            if let Ok(Err(errors)) = file.wanted().map(Wanted::check_policy) {
+                file.contents = Err(errors);
+            }
+        }
+        Ok(fleet)
+    }
+
     /// The same, in the order that the repository has written, if there is one.
     pub(super) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
-        let mut fleet = Self::read(paths, is_recursive)?;
+        let mut fleet = Self::for_change(paths, is_recursive)?;
         let order = paths.first().map(|path| Order::find(path)).transpose()?.flatten();
         if let Some(order) = order.as_ref().filter(|_| fleet.clusters().len() > 1) {
             let mut valid = fleet.clusters().into_iter().filter(|file| file.contents.is_ok());

@@ -12,7 +12,7 @@ use crate::report::{Report, diagnostics, failure, github};
 use crate::topology::Contents;
 
 pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding>> {
-    let fleet = Fleet::read(&[&args.files[..], &args.file].concat(), args.recursive)?;
+    let fleet = Fleet::for_change(&[&args.files[..], &args.file].concat(), args.recursive)?;
     // Without `--recursive`, the files may be alternatives for one cluster.
     let duplicates = args.recursive.then(|| fleet.duplicates(&[]));
     let mut all = Vec::from_iter(fleet.skipped_folders.clone());

@@ -17,6 +17,9 @@ use crate::topology::{
 
 const MAX_FINDINGS: usize = 100;
 
+/// An even number of voters, and voters that are not spread over zones.
+const VOTER_POLICY: [&str; 2] = ["E0119", "E0120"];
+
 /// A valid file.
 #[derive(Debug)]
 pub struct Loaded {
@@ -34,6 +37,17 @@ pub(crate) struct TopologyFile {
     pub(crate) hooks: Hooks,
     pub(crate) access: SshAccess,
     pub(crate) warnings: Vec<Finding>,
+    /// How the voters violate the file's `policy`. That blocks a change, but no command that only reads or recovers.
+    pub(crate) policy_errors: Vec<Finding>,
+}
+
+impl TopologyFile {
+    fn within_policy(self) -> Result<Self, Vec<Finding>> {
+        if self.policy_errors.is_empty() {
+            return Ok(self);
+        }
+        Err(in_order([self.policy_errors, self.warnings].concat()))
+    }
 }
 
 /// What a valid file describes.
@@ -75,8 +89,8 @@ impl SharedFiles for NoFiles {
 ///
 /// Everything that is wrong with it, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
-    let TopologyFile { topology, extra_policy, hooks, access, mut warnings } =
-        load_file(file, bytes, &mut NoFiles)?.cluster(file)?;
+    let TopologyFile { topology, extra_policy, hooks, access, mut warnings, .. } =
+        load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()?;
     let mut warn = |message| warnings.push(Finding::warning("W0205", message));
     if extra_policy.removes_failed_joins {
         warn("`policy.onFailedJoin` takes effect only in plans that the command line makes");
@@ -153,7 +167,7 @@ fn load_chain(
     }
     let file = read?;
     Ok(if is_shared {
-        Contents::Shared { warnings: file.warnings }
+        Contents::Shared { warnings: file.within_policy()?.warnings }
     } else {
         Contents::Cluster(file)
     })
@@ -162,15 +176,16 @@ fn load_chain(
 /// Validates values that do not come from a file's text. The findings have no location.
 pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Vec<Finding>> {
     let findings = Findings::without_positions(SourceText::new(file, ""));
-    without_locations(validated(values.clone(), findings))
+    without_locations(validated(values.clone(), findings))?.within_policy()
 }
 
 fn without_locations(
     mut read: Result<TopologyFile, Vec<Finding>>,
 ) -> Result<TopologyFile, Vec<Finding>> {
-    let (Ok(TopologyFile { warnings: list, .. }) | Err(list)) = &mut read;
-    for finding in list {
-        finding.at.clear();
+    let clear = |finding: &mut Finding| finding.at.clear();
+    match &mut read {
+        Ok(file) => file.warnings.iter_mut().chain(&mut file.policy_errors).for_each(clear),
+        Err(list) => list.iter_mut().for_each(clear),
     }
     read
 }
@@ -180,14 +195,14 @@ fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, 
     let extra_policy = older_keys::take(&mut values, &mut findings);
     let hooks = hooks::take(&mut values, &mut findings);
     let access = access::take(&mut values, &mut findings);
-    let topology = read(values, &access, &mut findings).filter(|_| findings.are_warnings());
+    let topology = read(values, &access, &mut findings);
+    let is_warning = |finding: &Finding| finding.severity == Severity::Warning;
+    let is_usable =
+        findings.list.iter().all(|it| is_warning(it) || VOTER_POLICY.contains(&&*it.code));
     let list = in_order(findings.list);
-    match topology {
-        Some(topology) => {
-            Ok(TopologyFile { topology, extra_policy, hooks, access, warnings: list })
-        }
-        None => Err(list),
-    }
+    let Some(topology) = topology.filter(|_| is_usable) else { return Err(list) };
+    let (warnings, policy_errors) = list.into_iter().partition(is_warning);
+    Ok(TopologyFile { topology, extra_policy, hooks, access, warnings, policy_errors })
 }
 
 /// The findings in the order of the text. If there are too many, warnings are left out first.

@@ -280,3 +280,31 @@ async fn all_pages_of_a_bucket_are_read() {
     let told = String::from_utf8([told.stdout, told.stderr].concat()).unwrap();
     assert!(told.contains("NOSPACE alarm") && told.contains("CORRUPT alarm"), "{told}");
 }
+
+#[test]
+fn a_file_that_violates_its_policy_blocks_only_changes() {
+    let desk = crate::desk::Desk::with_sandbox(&Program::all()[0]);
+    desk.edit("topology.yaml", "even.yaml", |file| {
+        file["members"].as_sequence_mut().unwrap().pop();
+        file["policy"]["zoneSpread"] = "require".into();
+    });
+    let output = |command: &str| {
+        let output = desk.command(&format!("{command} -f sandbox/even.yaml")).output().unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    for command in ["plan", "apply --yes", "validate"] {
+        let output = output(command);
+        assert!(output.contains("E0119") && output.contains("E0120"), "{command}: {output}");
+    }
+    for (command, result) in [
+        ("status", "infra0"),
+        ("status --recursive --format json", "infra0"),
+        ("observe", "infra0"),
+        ("doctor --window 1s", "Measured"),
+        ("backup .", "saved"),
+        ("recover", "quorum"),
+    ] {
+        let output = output(command);
+        assert!(output.contains(result) && !output.contains("E0119"), "{command}: {output}");
+    }
+}
