@@ -41,6 +41,7 @@ pub(crate) use load::{Contents, TopologyFile, load_file, load_values, not_a_clus
 pub use load::{Loaded, load};
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use older_keys::ExtraPolicy;
+pub(crate) use parse::raw_values;
 pub(crate) use paths::{SharedFiles, is_yaml};
 pub use policy::{MinCanLose, Policy, ZoneSpread};
 pub use reserved_variables::identity;

@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::topology::findings::Findings;
 use crate::topology::paste_errors;
 use crate::topology::source::SourceText;
-use crate::topology::yaml_positions::PositionTree;
+use crate::topology::yaml_positions::{MAX_EXPANDED_SIZE, PositionTree};
 
 /// The maximum size of a topology file.
 pub(super) const SIZE_LIMIT: usize = 1 << 20;
@@ -87,6 +87,11 @@ pub(super) fn parse(
     }
 }
 
+/// The values of one file, without validation. `None`: it is invalid YAML, or too large.
+pub(crate) fn raw_values(bytes: &[u8]) -> Option<Value> {
+    Some(parse(&source("", bytes).ok()?, false).ok()?.values)
+}
+
 /// A line in lower case, without its comment, spaces and quotes.
 fn bare(line: &str) -> String {
     let before_comment = line.chars().take_while(|character| *character != '#');
@@ -99,6 +104,12 @@ fn bare(line: &str) -> String {
 fn lenient(text: &str) -> Option<Value> {
     // libyaml's time per token grows with the number of open brackets.
     if text.len() > 64 << 10 || text.matches(['[', '{']).count() > 1000 {
+        return None;
+    }
+    // The aliases of such a file were not measured, and each can double its size.
+    let starts_name = |next: char| next.is_alphanumeric() || "_-".contains(next);
+    let aliases = text.split('*').skip(1).filter(|rest| rest.starts_with(starts_name)).count();
+    if text.contains('&') && text.len() > MAX_EXPANDED_SIZE >> aliases.min(31) {
         return None;
     }
     // Unlike `serde_json::Value`, this type rejects duplicate keys.

@@ -13,6 +13,9 @@ use crate::topology::source::SourceText;
 /// The nesting limit. A topology has six levels, and a YAML parser's time per token grows with the depth.
 const MAX_DEPTH: usize = 64;
 
+/// `serde_yaml` copies the value of an anchor for each alias. A file without aliases stays below this size.
+pub(super) const MAX_EXPANDED_SIZE: usize = 2 << 20;
+
 /// A YAML value: its byte range, that of its key, and its children by name or index.
 #[derive(Debug, Default)]
 pub(super) struct PositionTree {
@@ -29,7 +32,8 @@ impl PositionTree {
     /// Parses a text, and reports its YAML errors.
     pub(super) fn read(source: &SourceText) -> Result<(Self, Vec<Finding>), Finding> {
         let parser = Parser::new_from_str(source.text());
-        let mut reader = Reader { source, parser, findings: Vec::new() };
+        let mut reader =
+            Reader { source, parser, findings: Vec::new(), size: 0, anchor_sizes: BTreeMap::new() };
         let mut root = None;
         loop {
             match reader.next()? {
@@ -101,6 +105,9 @@ struct Reader<'t> {
     source: &'t SourceText,
     parser: Parser<'t, StrInput<'t>>,
     findings: Vec<Finding>,
+    /// The size of the values so far, with each alias expanded.
+    size: usize,
+    anchor_sizes: BTreeMap<usize, usize>,
 }
 
 impl<'t> Reader<'t> {
@@ -135,6 +142,8 @@ impl<'t> Reader<'t> {
                 "a topology file needs only six levels",
             ));
         }
+        let size_before = self.size;
+        self.count(event, &at)?;
         if let Some(tag) = event.tag().filter(|tag| !tag.is_yaml_core_schema()) {
             let message = format!("unknown YAML tag `{tag}`");
             let finding = self.source.finding("E0107", Some(at), message, "write the value itself");
@@ -150,10 +159,25 @@ impl<'t> Reader<'t> {
                 self.field(&key, at, &mut node, depth)?;
             }
         }
+        self.anchor_sizes.extend(event.anchor_id().map(|id| (id, self.size - size_before)));
         // Only the first line of a multi-line value is shown.
         let first = self.source.text().get(node.value.clone()).and_then(|text| text.lines().next());
         node.value.end = node.value.start + first.map_or(0, |line| line.trim_end().len());
         Ok(node)
+    }
+
+    fn count(&mut self, event: &Event, at: &Range<usize>) -> Result<(), Finding> {
+        self.size += match event.alias_id() {
+            // An alias inside its own anchor expands without end.
+            Some(id) => self.anchor_sizes.get(&id).copied().unwrap_or(MAX_EXPANDED_SIZE),
+            None => 1 + event.scalar().map_or(0, |(text, _)| text.len()),
+        };
+        if self.size <= MAX_EXPANDED_SIZE {
+            return Ok(());
+        }
+        let message = "YAML aliases expand the file to more than 2 MiB";
+        let help = "use fewer aliases: settings for all members belong in the top-level `host`";
+        Err(self.source.finding("E0101", Some(at.clone()), message, help))
     }
 
     /// The next item of a list or mapping, or `None` at its end.
@@ -177,6 +201,7 @@ impl<'t> Reader<'t> {
             let (message, help) = ("a key is not text", "write a name");
             return Err(self.source.finding("E0104", Some(at), message, help));
         };
+        self.node(key, at.clone(), depth)?;
         let (event, value) = self.next()?;
         let mut part = self.node(&event, value, depth + 1)?;
         part.key = at.clone();

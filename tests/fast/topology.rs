@@ -220,3 +220,23 @@ fn settings_must_fit_each_other() {
     // This version ignores the variable.
     assert_eq!(codes("process", "3.7.0", PERSIST), "");
 }
+
+#[test]
+fn aliases_cannot_exhaust_memory() {
+    let error = |anchor: &str, aliases: usize| {
+        let text = format!("apiVersion: etcdplan/v1\n{anchor}\nb: [{}]\n", "*a, ".repeat(aliases));
+        load("file.yaml", text.as_bytes()).unwrap_err()[0].message.as_str().to_owned()
+    };
+    let (text, list) = ("x".repeat(800_000), "x,".repeat(10_000));
+    for (anchor, aliases) in [
+        (format!("a: &a {text}"), 30_000),
+        (format!("? &a {text}\n: a"), 30_000),
+        (format!("a: &a\n  ? {text}\n  : a"), 30_000),
+        (format!("a: &a [{list}]"), 10_000),
+        ("a: &a [*a]".to_owned(), 1),
+    ] {
+        assert_eq!(error(&anchor, aliases), "YAML aliases expand the file to more than 2 MiB");
+    }
+    // Only libyaml reads this syntax.
+    assert!(error(&format!("c: [sh, -]\na: &a [{list}]"), 10_000).starts_with("invalid YAML"));
+}

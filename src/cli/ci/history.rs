@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::base::finding::{Finding, code};
 use crate::cli::ci::job::Job;
 use crate::cli::fleet::{ChangedPaths, Fleet, FleetFile, resolved};
+use crate::topology;
 
 /// A review that is older than this many commits counts as absent.
 const DEPTH: &str = "--max-count=2000";
@@ -85,7 +86,7 @@ pub(super) fn is_as_at(job: &Job, commit: &str, file: &FleetFile) -> Result<bool
         let values = |commit: &str| {
             let text =
                 job.git(&["show".as_ref(), format!("{commit}:./{}", name.display()).as_ref()]);
-            text.ok().and_then(|text| serde_yaml::from_slice::<serde_yaml::Value>(&text).ok())
+            text.ok().and_then(|text| topology::raw_values(&text))
         };
         if ChangedPaths([resolved(name.as_ref())].into()).touches(file)
             && (status != b"M" || values(commit) != values("HEAD"))
