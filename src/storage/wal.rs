@@ -48,8 +48,8 @@ type PassOn<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
 /// The buffer size. A segment has 64 MB, so it is read and written in parts.
 const BUFFER: usize = 1 << 16;
 
-/// The search for records behind the last intact one ends at so many zeros.
-const UNWRITTEN: u64 = 1 << 20;
+/// The search for records behind the last intact one skips blocks of so many zeros.
+const UNWRITTEN: usize = 1 << 20;
 
 /// The kinds of records (`wal.go`).
 const METADATA: u64 = 1;
@@ -108,13 +108,13 @@ impl Wal {
         if let Some(last) = segments.last() {
             let (mut file, mut remainder) = (File::open(last)?, Vec::new());
             file.seek(SeekFrom::Start(wal.end.try_into().map_err(io::Error::other)?))?;
-            loop {
-                let mut part = Vec::new();
-                file.by_ref().take(UNWRITTEN).read_to_end(&mut part)?;
-                if part.iter().all(|byte| *byte == 0) {
-                    break;
+            // Zeros may be a hole, with intact records behind it.
+            let (zeros, mut part) = (vec![0; UNWRITTEN], Vec::new());
+            while file.by_ref().take(UNWRITTEN as u64).read_to_end(&mut part)? > 0 {
+                if !zeros.starts_with(&part) {
+                    remainder.extend(&part);
                 }
-                remainder.extend(part);
+                part.clear();
             }
             wal.has_remainder = !remainder.is_empty();
             wal.is_damaged = wal.has_remainder && was_synced(&remainder);

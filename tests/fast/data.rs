@@ -185,3 +185,18 @@ fn a_backup_is_whole_or_refused() {
     saved[database.len() / 2] ^= 1;
     refused(&saved);
 }
+
+#[test]
+fn a_hole_of_any_size_in_the_log_is_damage() {
+    for size in [4096, 2 << 20, 40 << 20] {
+        let folder = copy("3.4");
+        let path = part(folder.path(), "wal");
+        let records = fs::read(&path).unwrap();
+        let behind = u64::try_from(records.len().next_multiple_of(8)).unwrap() + size;
+        let flaw = || inspect(folder.path(), None).unwrap().unwrap().flaw;
+        open(&path).set_len(behind).unwrap();
+        assert_eq!(flaw(), None);
+        open(&path).write_all_at(&records, behind).unwrap();
+        assert_eq!(flaw(), Some(etcdplan::survey::Flaw::BrokenLog), "{size}");
+    }
+}
