@@ -17,6 +17,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::storage::PrivateFolder;
 
 /// How long the snapshot stream may stall. The member's disk may be busy with other work.
 const SILENCE: Duration = Duration::from_secs(30);
@@ -50,8 +51,9 @@ impl Cluster {
         let folder =
             file.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
         fs::create_dir_all(folder)?;
-        // The temporary file is readable only by its owner, and is deleted if the backup fails.
-        let partial = tempfile::Builder::new().prefix(".etcdplan-").tempfile_in(folder)?;
+        // The temporary file is readable only by its owner, and is deleted if the backup fails or is killed.
+        let private = PrivateFolder::new_in(folder)?;
+        let partial = tempfile::NamedTempFile::new_in(private.path())?;
         let mut received = File::from_std(partial.reopen()?);
         let size = self.stream(endpoint, &mut received).await?;
         received.sync_all().await?;

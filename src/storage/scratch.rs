@@ -2,6 +2,7 @@
 //! outlive this process.
 
 use std::fs::{self, File};
+use std::hash::{BuildHasher as _, RandomState};
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf, absolute};
@@ -39,17 +40,19 @@ impl PrivateFolder {
         with_room(size, Self::new_in)
     }
 
-    pub(super) fn new_in(parent: &Path) -> io::Result<Self> {
-        let mut builder = tempfile::Builder::new();
-        builder.prefix(".etcdplan-").permissions(fs::Permissions::from_mode(0o700));
-        let folder = builder.tempdir_in(absolute(parent)?)?;
+    pub(crate) fn new_in(parent: &Path) -> io::Result<Self> {
+        // The cleaner starts first, so that the folder never exists without it.
+        let name = format!(".etcdplan-{:016x}", RandomState::new().hash_one(parent));
+        let parent = absolute(parent)?;
         let mut cleaner = Command::new("/bin/sh");
-        cleaner.args(["-c", CLEAN_UP, "sh"]).arg(folder.path());
+        cleaner.args(["-c", CLEAN_UP, "sh"]).arg(parent.join(&name));
         // Our environment may hold a password.
         cleaner.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
         // The cleaner gets its own process group, so that Ctrl-C does not reach it.
         cleaner.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Self { folder, cleaner: cleaner.spawn().ok() })
+        let (cleaner, mut builder) = (cleaner.spawn().ok(), tempfile::Builder::new());
+        builder.prefix(&name).rand_bytes(0).permissions(fs::Permissions::from_mode(0o700));
+        Ok(Self { folder: builder.tempdir_in(parent)?, cleaner })
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -308,3 +308,25 @@ fn a_file_that_violates_its_policy_blocks_only_changes() {
         assert!(output.contains(result) && !output.contains("E0119"), "{command}: {output}");
     }
 }
+
+#[test]
+fn a_signal_leaves_no_part_of_a_backup() {
+    let servers = Servers::start(&Program::all()[0], 1, None, &[]);
+    for key in 0..30 {
+        servers.etcdctl(&["put", &key.to_string(), &"x".repeat(100_000)]);
+    }
+    for (signal, host) in [("-HUP", 7), ("-TERM", 8), ("-KILL", 9)] {
+        let door = format!("{}:2379", servers.address(host));
+        let relay = Relay::open(&door, &format!("{}:2379", servers.address(1)));
+        relay.fail_after(2_000_000, Fault::Hold);
+        let folder = tempfile::tempdir().unwrap();
+        let is_empty = || fs::read_dir(&folder).unwrap().next().is_none();
+        let mut backup = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
+        backup.args(["backup", "--endpoints", &format!("http://{door}")]).arg(folder.path());
+        let mut backup = backup.spawn().unwrap();
+        crate::drills::until("the database arrives", &|| relay.has_failed() && !is_empty());
+        Command::new("kill").args([signal, &backup.id().to_string()]).status().unwrap();
+        assert!(!backup.wait().unwrap().success());
+        crate::drills::until("the copy is deleted", &is_empty);
+    }
+}

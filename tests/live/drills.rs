@@ -53,7 +53,7 @@ fn failure(mut verify: Command) -> String {
     String::from_utf8(output.stderr).unwrap()
 }
 
-fn until(what: &str, is_done: &dyn Fn() -> bool) {
+pub(crate) fn until(what: &str, is_done: &dyn Fn() -> bool) {
     let began = Instant::now();
     while !is_done() {
         assert!(began.elapsed() < PATIENCE, "{what}");
