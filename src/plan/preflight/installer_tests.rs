@@ -32,7 +32,7 @@ fn each_installer_is_told_what_the_plan_changes() {
         bed
     };
     kubespray(upgrade()).assert_finds("`etcd_version: 3.5.31`");
-    kubespray(upgrade()).assert_finds("`etcd_extra_vars`: `ETCD_SNAPSHOT_COUNT: \"5\"`");
+    kubespray(upgrade()).assert_finds("inventory: `etcd_snapshot_count: \"5\"`");
     kubespray(upgrade()).assert_finds("of `10.0.0.2`: `ETCD_LOG_OUTPUTS: \"/m2\"`");
     kubespray(Bed::replacement()).assert_finds("hosts: `10.0.0.1`, `10.0.0.2`, `10.0.0.4`");
     kubeadm(upgrade()).assert_finds("`etcd.local.imageTag` to `3.5.31-0`");

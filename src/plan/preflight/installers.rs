@@ -34,8 +34,31 @@ impl Installer {
         (is_its_file && certificate.value.contains("/member-")).then_some(Self::Kubespray)
     }
 
+    /// kubespray always passes these settings. kubeadm 1.34 sorts duplicate flags by their value, so a second one
+    /// from `etcd_extra_vars` may lose.
+    fn own_variable(self, key: &Key) -> Option<String> {
+        match (self, key.flag()?.as_str()) {
+            (Self::Kubeadm, _) => None,
+            (_, "auto-compaction-retention") => Some("etcd_compaction_retention".to_owned()),
+            (_, "metrics" | "election-timeout" | "heartbeat-interval" | "snapshot-count"
+                | "quota-backend-bytes" | "max-request-bytes")
+            // `etcd-events.env` lacks these two, and in such a file `etcd_extra_vars` wins.
+            | (Self::KubesprayWithPods, "log-level" | "listen-metrics-urls") => {
+                Some(key.as_str().to_lowercase())
+            }
+            _ => None,
+        }
+    }
+
     /// How its configuration gets a setting. A value that `is_own` differs between the hosts.
     fn help(self, key: &Key, value: Option<&str>, host: &str, is_own: bool) -> String {
+        if let Some(name) = self.own_variable(key).filter(|_| !is_own || self == Self::Kubespray) {
+            let scope = if is_own { format!(" for `{host}`") } else { String::new() };
+            return match value {
+                Some(value) => format!("set in the inventory{scope}: `{name}: {value:?}`"),
+                None => format!("set `{name}` in the inventory{scope} to etcd's default"),
+            };
+        }
         let (field, name) = match (self, key.flag()) {
             (Self::Kubeadm, Some(flag)) => ("etcd.local.extraArgs", flag),
             (Self::Kubeadm, None) => ("etcd.local.extraEnvs", key.to_string()),
