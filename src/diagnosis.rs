@@ -32,6 +32,9 @@ pub(crate) use process::unserved_connections;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
 
+const LOG_HELP: &str =
+    "find the expensive requests in etcd's log: `journalctl -u etcd -g 'took too long'`";
+
 /// The findings, the worst first. A cause comes before its symptoms.
 pub fn diagnose(seen: &Examination) -> Vec<Finding> {
     let mut findings = cpu::findings(seen);

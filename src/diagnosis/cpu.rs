@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::{Affected, finding, listed};
+use super::{Affected, LOG_HELP, finding, listed};
 use crate::base::amount::{Size, age, latency};
 use crate::base::finding::Finding;
 use crate::evidence::examination::{Examination, ExaminedMember};
@@ -30,6 +30,9 @@ const WITNESS_PINGS: u64 = 12;
 /// From this percentage on, a core counts as fully used.
 const BUSY: u64 = 85;
 
+/// An idle etcd stays below this percentage of a core.
+const IDLE: u64 = 15;
+
 /// The percentage of a core that one login in a second takes, at most, with etcd's default `--bcrypt-cost`.
 const LOGIN_COST: u64 = 10;
 
@@ -43,7 +46,45 @@ const CPU_HELP: &str = "on that host, look for a CPU limit, steal time and swapp
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let stalls = stalls(seen).or_else(|| uneven_answers(seen)).or_else(|| brief_pauses(seen));
-    [logins(seen), stalls, high_use(seen), late_heartbeats(seen)].into_iter().flatten().collect()
+    let causes = [logins(seen), expensive_requests(seen), stalls, high_use(seen)];
+    causes.into_iter().chain([late_heartbeats(seen)]).flatten().collect()
+}
+
+/// Whether slow requests are the cause of a lack of CPU, and not its result: on average, each takes 10 ms of CPU time.
+pub(super) fn is_saturated_by_requests(seen: &Examination, member: &ExaminedMember) -> bool {
+    member.process.as_ref().is_some_and(|process| {
+        let load = process.per_second;
+        let requests = load.reads + load.writes + load.watch_events;
+        requests > 0
+            && process.cpu_percent >= Some(IDLE + requests)
+            && !has_costly_logins(process)
+            && (uses_all_cores(process) || is_uneven(process) || is_stalled(seen, member))
+    }) && slow_requests(member).is_some()
+}
+
+fn slow_requests(member: &ExaminedMember) -> Option<String> {
+    let slow = &member.speed.as_ref()?.slow_applies;
+    let (recent, all) = (slow.in_window(), slow.since_start);
+    (recent > 1)
+        .then(|| format!("{member}: {recent} slow requests in the window, {all} since its start"))
+}
+
+fn expensive_requests(seen: &Examination) -> Option<Finding> {
+    let Affected { members, names, evidence } = Affected::find(seen.processes(), |member, _| {
+        slow_requests(member).filter(|_| is_saturated_by_requests(seen, member))
+    })?;
+    let message = format!("expensive requests use all the CPU that etcd gets on {names}");
+    let finding = Finding::problem("W0714", message).details(evidence);
+    let finding = finding.details(members.iter().copied().filter_map(work)).help(LOG_HELP);
+    let has_no_limit = members.iter().flat_map(|member| &member.process).all(uses_all_cores);
+    Some(if has_no_limit { finding } else { finding.help(CPU_HELP) })
+}
+
+/// The processes whose own load does not explain late answers.
+fn unsaturated(seen: &Examination) -> impl Iterator<Item = (&ExaminedMember, &Process)> {
+    seen.processes().filter(|(member, process)| {
+        !uses_all_cores(process) && !is_saturated_by_requests(seen, member)
+    })
 }
 
 pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
@@ -77,7 +118,9 @@ fn is_network_path_reliable(seen: &Examination, process: &Process) -> bool {
 /// Whether a problem with the CPU is reported for this member.
 pub(super) fn lacks_cpu(seen: &Examination, member: &ExaminedMember) -> bool {
     let is_busy = |process: &Process| uses_all_cores(process) || has_costly_logins(process);
-    is_stalled(seen, member) || member.process.as_ref().is_some_and(is_busy)
+    is_stalled(seen, member)
+        || is_saturated_by_requests(seen, member)
+        || member.process.as_ref().is_some_and(is_busy)
 }
 
 /// Whether its answers are even enough to measure a link with.
@@ -141,7 +184,7 @@ fn pauses(member: &ExaminedMember, process: &Process) -> Option<String> {
 
 fn stalls(seen: &Examination) -> Option<Finding> {
     let Affected { members, names, evidence } =
-        Affected::find(seen.processes(), |member, process| {
+        Affected::find(unsaturated(seen), |member, process| {
             pauses(member, process).filter(|_| is_stalled(seen, member))
         })?;
     let heartbeats = members.iter().filter_map(|member| {
@@ -168,7 +211,7 @@ fn stalls(seen: &Examination) -> Option<Finding> {
 
 fn brief_pauses(seen: &Examination) -> Option<Finding> {
     let quickest = seen.processes().filter_map(|(_, process)| process.pings.mean()).min()?;
-    let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
+    let Affected { names, evidence, .. } = Affected::find(unsaturated(seen), |member, process| {
         let (pings, mean) = (&process.pings, process.pings.mean()?);
         let late = pings.count_from(pings.shortest()? * 2 + BRIEF_PAUSE);
         (late * 4 >= pings.count().max(WITNESS_PINGS) && mean > quickest * 5).then(|| {
@@ -184,7 +227,7 @@ fn brief_pauses(seen: &Examination) -> Option<Finding> {
 }
 
 fn uneven_answers(seen: &Examination) -> Option<Finding> {
-    let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
+    let Affected { names, evidence, .. } = Affected::find(unsaturated(seen), |member, process| {
         pauses(member, process).filter(|_| is_uneven(process))
     })?;
     let message =
@@ -217,9 +260,13 @@ fn high_use(seen: &Examination) -> Option<Finding> {
     let is_urgent = seen.processes().any(|(_, process)| uses_all_cores(process));
     let Affected { members, names, evidence } =
         Affected::find(seen.processes(), |member, process| {
-            let is_high =
-                if is_urgent { uses_all_cores(process) } else { process.cpu_percent >= Some(BUSY) };
-            work(member).filter(|_| is_high && !has_costly_logins(process))
+            let is_high = if is_urgent {
+                uses_all_cores(process)
+            } else {
+                process.cpu_percent >= Some(BUSY) && !is_stalled(seen, member)
+            };
+            let is_explained = has_costly_logins(process) || is_saturated_by_requests(seen, member);
+            work(member).filter(|_| is_high && !is_explained)
         })?;
     let processes = members.iter().filter_map(|member| member.process.as_ref());
     let message = match client_load(processes.max_by_key(|process| process.cpu_percent)?) {
@@ -227,9 +274,12 @@ fn high_use(seen: &Examination) -> Option<Finding> {
         Some(load) => format!("CPU use is high on {names}, with {load} a second"),
         None => format!("CPU use is high on {names}"),
     };
-    let finding = finding(is_urgent, "W0717", message)
+    let slow: Vec<_> = members.iter().filter_map(|it| slow_requests(it)).collect();
+    let mut finding = finding(is_urgent, "W0717", message)
         .details(evidence)
+        .details(slow.clone())
         .detail(format!("limit: {BUSY} % of the cores that etcd may use (etcdplan's own)"));
+    finding.help.extend((!slow.is_empty()).then(|| LOG_HELP.into()));
     Some(finding.help("reduce that load, or give etcd more cores"))
 }
 

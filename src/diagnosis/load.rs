@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Affected, cpu, finding, slow_disk, slow_links};
+use super::{Affected, LOG_HELP, cpu, finding, slow_disk, slow_links};
 use crate::base::amount::{age, latency};
 use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
@@ -24,9 +24,6 @@ const SLOW_APPLY: Duration = Duration::from_millis(100);
 
 /// Fewer slow requests than this may come from one stall.
 const MANY_SLOW_APPLIES: u64 = 20;
-
-const LOG_HELP: &str =
-    "find the expensive requests in etcd's log: `journalctl -u etcd -g 'took too long'`";
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let delays = [false, true]
@@ -111,6 +108,7 @@ fn failed_proposals(seen: &Examination) -> Option<Finding> {
 
 fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
     let members = seen.speeds().filter(|(member, _)| has_cause(seen, member) == is_symptom);
+    let members = members.filter(|(member, _)| !cpu::is_saturated_by_requests(seen, member));
     let affected = Affected::find(members, |member, speed| {
         let (slow, of_clients) = (&speed.slow_applies, slow_applies_of_clients(seen, member)?);
         is_lasting(slow, of_clients).then(|| {

@@ -109,3 +109,32 @@ fn much_memory_is_explained() {
     );
     assert_eq!(on_m2(json!({ "residentBytes": 90 << 20, "watchers": 600 })), [""; 0]);
 }
+
+#[test]
+fn a_saturated_member_has_one_problem() {
+    let verdicts = |cpu: u64, reads: u64, slow: [u64; 3]| {
+        let pings = times(&[(4, 1), (10, 250)]);
+        with(
+            "idle",
+            &[
+                ("/members/*/process", json!({ "pings": times(&[(20, 1)]) })),
+                (
+                    "/members/1/process",
+                    json!({ "cpuPercent": cpu, "cores": 1, "perSecond": { "reads": reads }, "pings": pings }),
+                ),
+                ("/members/1/speed/slowApplies", json!({ "sinceStart": 60, "increases": slow })),
+            ],
+        )
+    };
+    for (cpu, reads, slow) in [(99, 9, [9; 3]), (50, 3, [3; 3]), (32, 2, [0, 4, 0])] {
+        let expensive = ["problem: expensive requests use all the CPU that etcd gets on m2"];
+        assert_eq!(verdicts(cpu, reads, slow), expensive);
+    }
+    let result = "note: as a result, requests take too long on m2";
+    assert_eq!(
+        verdicts(99, 9000, [9; 3]),
+        ["problem: etcd uses all of its CPU cores on m2", result]
+    );
+    let stalls = "problem: etcd stalls on m2: it gets too little CPU, or is paused";
+    assert_eq!(verdicts(10, 9, [9; 3]), [stalls, result]);
+}
