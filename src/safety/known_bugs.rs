@@ -34,6 +34,10 @@ const LOSES_WRITES: Range<Version> = v(5, 0)..v(5, 3);
 /// The releases that acknowledge a write before it is on disk if there is only one voter.
 const LOSES_WRITES_ALONE: &[Range<Version>] = &[v(4, 0)..v(4, 21), v(5, 0)..v(5, 5)];
 
+/// From these releases on, a received snapshot survives a crash of the host (etcd issue 22340). A bug that needs such a
+/// crash raises the advised release, but is not worth a warning.
+const HOST_CRASH_FIXES: [Version; 3] = [v(5, 35), v(6, 15), v(7, 2)];
+
 impl Trigger {
     fn is_met_by(&self, case: &Case<'_>) -> bool {
         match self {
@@ -203,6 +207,7 @@ pub(crate) fn of_target(version: Version) -> Option<Finding> {
 /// The release that fixes one bug often has another.
 pub(crate) fn advised_release(version: Version) -> Version {
     let fixes = KNOWN_BUGS.iter().flat_map(|bug| bug.versions).map(|range| range.end);
+    let fixes = fixes.chain(HOST_CRASH_FIXES);
     fixes.filter(|fix| fix.without_patch() == version.without_patch()).fold(version, Version::max)
 }
 
@@ -245,10 +250,10 @@ mod tests {
                 "upgrade to {to} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"
             )
         };
-        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.32"))));
-        assert_eq!(found(v(5, 3)), Some((Severity::Warning, upgrade("3.5.32"))));
+        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.35"))));
+        assert_eq!(found(v(5, 3)), Some((Severity::Warning, upgrade("3.5.35"))));
         assert_eq!(found(v(4, 19)), Some((Severity::Warning, upgrade("3.4.43"))));
-        assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.11"))));
+        assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.15"))));
         assert_eq!([v(4, 43), v(5, 29), v(6, 10)].map(found), [None, None, None]);
 
         let is_urgent_alone = |version| of_version(version, 1).unwrap().severity == Severity::Error;
