@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use crate::base::amount::latency;
 use crate::base::finding::{Finding, Severity};
+use crate::base::help::{Hint, Subject};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 
@@ -32,8 +33,10 @@ pub(crate) use process::unserved_connections;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
 
-const LOG_HELP: &str =
-    "find the expensive requests in etcd's log: `journalctl -u etcd -g 'took too long'`";
+fn log_hint() -> Hint {
+    Hint::new("find the expensive requests in etcd's log")
+        .inspect(Subject::Log { pattern: "took too long" })
+}
 
 /// The findings, the worst first. A cause comes before its symptoms.
 pub fn diagnose(seen: &Examination) -> Vec<Finding> {

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::help::{Help, Remedy};
+use crate::base::help::markup::Markup;
+use crate::base::help::{Hint, Remedy};
 use crate::base::text::Text;
 
 /// An error, refusal or warning reported to the user.
@@ -134,6 +135,10 @@ impl Finding {
         self
     }
 
+    pub(crate) fn hints(&self) -> impl Iterator<Item = Hint> {
+        self.help.iter().map(Text::hint)
+    }
+
     /// Drops a help, and returns whether the finding had it.
     pub(crate) fn withdraw(&mut self, remedy: Remedy) -> bool {
         self.help.extract_if(.., |help| Remedy::stored_as(help) == Some(remedy)).count() > 0
@@ -142,7 +147,7 @@ impl Finding {
     /// Adds other findings as details. Of their help, lines that differ only in the command are added once.
     pub(crate) fn with_causes(mut self, causes: impl IntoIterator<Item = Self>) -> Self {
         let (mut told, mut advised) = (BTreeSet::new(), BTreeSet::new());
-        let gist = |help: &Text| Help::from(help).without_commands();
+        let gist = |help: &Text| Markup::from(help).without_commands();
         for Self { message, details, help, .. } in causes {
             self.details.extend(
                 [message].into_iter().chain(details).filter(|line| told.insert(line.clone())),

@@ -4,18 +4,59 @@
 //! addresses and commands go in backticks. Passwords in URLs are redacted.
 
 use std::borrow::Cow;
-use std::fmt::Display;
+use std::cmp::Ordering;
+use std::fmt::{self, Display};
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use crate::base::help::hint::Hint;
+
 /// Text that can be shown anywhere.
-#[derive(
-    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Default, Eq, Deserialize, JsonSchema)]
 #[serde(from = "String")]
-pub struct Text(String);
+#[schemars(with = "String")]
+pub struct Text(Box<str>, Option<Arc<Hint>>);
+
+// A text equals its stored form, which lacks the hint that it was rendered from.
+impl PartialEq for Text {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl Ord for Text {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.cmp(&other.0)
+    }
+}
+
+impl PartialOrd for Text {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for Text {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.hash(state);
+    }
+}
+
+impl fmt::Debug for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Text").field(&self.0).finish()
+    }
+}
+
+impl Serialize for Text {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_newtype_struct("Text", &self.0)
+    }
+}
 
 /// The style of a span of text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,10 +72,16 @@ impl<T: Display> From<T> for Text {
         // Escape first. Escaping joins words, and a text that is read back must not be redacted further.
         let words = escaped(words.to_string());
         if !words.contains('@') {
-            return Self(words);
+            return Self(words.into(), None);
         }
         let parts = words.split_inclusive(|c: char| c.is_whitespace() || c == '`');
-        Self(parts.map(without_userinfo).collect())
+        Self(parts.map(without_userinfo).collect(), None)
+    }
+}
+
+impl From<Hint> for Text {
+    fn from(hint: Hint) -> Self {
+        Self(Self::from(hint.render()).0, Some(hint.into()))
     }
 }
 
@@ -65,6 +112,26 @@ impl Text {
     /// The text without colours or markup, for terminals and JSON.
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// The hint that this text was rendered from. Any other text is a manual step.
+    pub(crate) fn hint(&self) -> Hint {
+        self.1.as_deref().cloned().unwrap_or_else(|| Hint::new(self.as_str()))
+    }
+
+    /// For comparing texts by the names in them, whatever their wording.
+    pub(crate) fn words(&self) -> impl Iterator<Item = &str> {
+        self.0.split([' ', '`', ',', ':', ';']).filter(|word| !word.is_empty())
+    }
+
+    /// The spans in backticks.
+    pub(crate) fn code_spans(&self) -> impl Iterator<Item = &str> {
+        self.0.split('`').skip(1).step_by(2)
+    }
+
+    /// The same text about a different host or member.
+    pub(crate) fn renamed(&self, old: &str, new: &str) -> Self {
+        self.0.replace(&format!("`{old}`"), &format!("`{new}`")).into()
     }
 }
 

@@ -103,7 +103,7 @@ impl Display for Drawn<'_> {
             write!(f, "\n{}", place.as_str())?;
         }
         details.iter().try_for_each(|line| {
-            let is_diff = ["+ ", "- "].iter().any(|sign| line.as_str().starts_with(sign));
+            let is_diff = matches!(line.words().next(), Some("+" | "-"));
             write!(
                 f,
                 "\n{}",

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::base::finding::code::is_warning;
 use crate::base::finding::{Finding, code};
 use crate::base::spelling::nearest;
 use crate::base::text::Text;
@@ -52,7 +53,7 @@ fn find(asked: &str) -> Result<&'static str, Finding> {
 fn as_json(page: &str) -> Value {
     let (heading, text) = page.split_once('\n').unwrap_or((page, ""));
     let (code, title) = heading.split_once(' ').unwrap_or_default();
-    let severity = if code.starts_with('W') { "warning" } else { "error" };
+    let severity = if is_warning(code) { "warning" } else { "error" };
     let fields = [("code", code), ("severity", severity), ("title", title), ("text", text)];
     fields.into_iter().filter(|(_, value)| !value.is_empty()).collect()
 }

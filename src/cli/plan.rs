@@ -279,7 +279,7 @@ pub(super) async fn plan_file(
     let on_wait = || console.note("Waiting for a member that is still defragmenting.");
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
     let made = Box::pin(plan_live(&wanted.topology, request, flags, cluster, machines)).await;
-    made.map_err(|why| offer_bootstrap(why, &wanted.topology, &wanted.source.file))
+    made.map_err(|why| offer_bootstrap(why, &wanted.topology))
 }
 
 /// What the flags of `plan` or `apply -f` ask of the planner.

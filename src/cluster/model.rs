@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, code};
-use crate::base::help::Remedy;
+use crate::base::help::{Command, Flag, Hint, Members, Remedy, Verb};
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::base::version::Version;
@@ -294,20 +294,24 @@ impl ClusterModel {
         let finding = if !most(Health::may_run) {
             Finding::not_yet(code::QUORUM_LOST, "the cluster has no quorum")
                 .help("start the members that are down: a majority brings the cluster back")
-                .help("if their data is lost for good: `etcdplan recover -f FILE`")
+                .help(Hint::when("if their data is lost for good").run(Verb::Recover))
         } else if most(could_work) {
             // `all` would be refused if the host of a member that is down does not answer.
             let is_one_down = self.voters().any(|(_, voter)| !voter.health.may_run());
             let isolated = self.voters().filter(|(_, voter)| voter.health == Health::Isolated);
             let names: Vec<&str> =
                 isolated.map(|(name, _)| &**name).filter(|_| is_one_down).collect();
-            if names.is_empty() { kept_apart() } else { needs_restart(&names.join(" --restart ")) }
+            if names.is_empty() {
+                kept_apart()
+            } else {
+                needs_restart(names.iter().map(Flag::restart))
+            }
         } else if self.leader.is_some()
             && most(|health| matches!(health, Health::Healthy | Health::Corrupt))
         {
             Finding::not_yet(code::QUORUM_LOST, "too few voters are healthy, because a corrupt member does not count")
-                .help("start a member that is down: `--restart NAME`")
-                .help("if the members that are down are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`")
+                .help(Hint::new("start a member that is down").run(Flag::Restart(Members::NAME)))
+                .help(Hint::new("if the members that are down are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`").changes_flags())
         } else if self.leader.is_some() {
             look_elsewhere(Finding::not_yet(
                 code::QUORUM_UNSEEN,
@@ -361,13 +365,14 @@ pub(crate) fn is_same_start(before: Option<u64>, now: Option<u64>) -> bool {
 
 /// The finding for voters that are enough for a quorum, but cannot all reach each other.
 pub fn kept_apart() -> Finding {
-    needs_restart("all")
+    needs_restart([Flag::RESTART_ALL])
 }
 
-fn needs_restart(members: &str) -> Finding {
+fn needs_restart(restarts: impl IntoIterator<Item = Flag>) -> Finding {
+    let restart = Command { verb: None, flags: restarts.into_iter().collect() };
     Finding::not_yet("E0481", "enough voters run, but they cannot all reach each other")
         .help("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates")
-        .help(format!("if the fix needs a restart, and at least one member answers, use a file that changes nothing else: `--restart {members} --allow-outage`"))
+        .help(Hint::when("if the fix needs a restart, and at least one member answers").say("use a file that changes nothing else").run(restart.with(Flag::AllowOutage)))
         .help("if no member answers: restart etcd manually on each host")
 }
 

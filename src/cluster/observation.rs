@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, code};
-use crate::base::help::Remedy;
+use crate::base::help::{Flag, Hint, Members, Remedy, Verb};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
@@ -360,14 +360,14 @@ impl Disturbance {
             Self::NoSpace => Finding::refusal(code::NO_SPACE, "the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd takes no writes")
                 .help(Remedy::FreeSpace)
-                .help("to change members before you free space: `--allow-outage`"),
+                .help(Hint::when("to change members before you free space").run(Flag::AllowOutage)),
             Self::Corrupt => Finding::refusal("E0331", "members hold different data")
                 .detail("the CORRUPT alarm is active")
-                .help("replace the member that the alarm names: `--replace NAME`")
-                .help("if that member has already left the cluster, disarm the alarm: `etcdplan apply -f FILE`"),
+                .help(Hint::new("replace the member that the alarm names").run(Flag::Replace(Members::NAME)))
+                .help(Hint::when("if that member has already left the cluster").say("disarm the alarm").run(Verb::Apply)),
             Self::Inconsistent => Finding::refusal("E0331", "most voters may hold corrupt data")
                 .help("find the member that differs: `etcdplan status --check-data`")
-                .help("then `etcdctl alarm disarm`, and replace that member: `--replace NAME`")
+                .help(Hint::new("`etcdctl alarm disarm`, and replace that member").run(Flag::Replace(Members::NAME)).next())
                 .help(
                     "if no member has the right data: stop all members, then `etcdplan recover --backup FILE`",
                 ),
@@ -380,7 +380,7 @@ impl Disturbance {
             Self::ListsDiffer => Finding::not_yet("E0335", "members disagree on the member list")
                 .help("wait until they agree")
                 .help("if they keep disagreeing during an upgrade to 3.6: set `cluster.version` back, and apply the file")
-.help("if a member still lists removed members after that: stop its etcd, and replace it with `--replace NAME`"),
+.help(Hint::new("if a member still lists removed members after that: stop its etcd, and replace it with `--replace NAME`").changes_flags()),
             Self::SecondCluster => Finding::refusal("E0337", "two clusters have the same id")
                 .detail("one of the clusters was split off by `--force-new-cluster`, or was restarted on old data")
                 .help(

@@ -3,6 +3,7 @@
 //! The released [`Health`] has no value for them, so they count as `Leaderless`, and their reason tells them apart.
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::{Hint, Verb};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
@@ -35,7 +36,7 @@ impl Observation {
                 .detail(format!("the longest backlog has {lag} entries that are not applied yet"))
                 .help("reduce the load of the clients, and wait until the members have caught up"),
             None => {
-                finding.help("look for a slow disk or a lack of CPU: `etcdplan doctor -f FILE`")
+                finding.help(Hint::new("look for a slow disk or a lack of CPU").run(Verb::Doctor))
             }
         })
     }

@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
-use super::{Affected, LOG_HELP, finding, listed};
+use super::{Affected, finding, listed, log_hint};
 use crate::base::amount::{Size, age, latency};
 use crate::base::finding::Finding;
+use crate::base::help::{Hint, Subject};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::speed::{Process, Speed};
 
@@ -42,7 +43,10 @@ const LOGIN_LIMIT: u64 = 25;
 /// Fewer late heartbeats than this may come from one stall.
 const LATE_HEARTBEATS: u64 = 10;
 
-const CPU_HELP: &str = "on that host, look for a CPU limit, steal time and swapping: `systemctl show etcd -p CPUQuotaPerSecUSec`, `vmstat 1 5`";
+fn cpu_hint() -> Hint {
+    Hint::new("on that host, look for a CPU limit, steal time and swapping")
+        .inspect(Subject::CpuLimits)
+}
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let stalls = stalls(seen).or_else(|| uneven_answers(seen)).or_else(|| brief_pauses(seen));
@@ -75,9 +79,9 @@ fn expensive_requests(seen: &Examination) -> Option<Finding> {
     })?;
     let message = format!("expensive requests use all the CPU that etcd gets on {names}");
     let finding = Finding::problem("W0714", message).details(evidence);
-    let finding = finding.details(members.iter().copied().filter_map(work)).help(LOG_HELP);
+    let finding = finding.details(members.iter().copied().filter_map(work)).help(log_hint());
     let has_no_limit = members.iter().flat_map(|member| &member.process).all(uses_all_cores);
-    Some(if has_no_limit { finding } else { finding.help(CPU_HELP) })
+    Some(if has_no_limit { finding } else { finding.help(cpu_hint()) })
 }
 
 /// The processes whose own load does not explain late answers.
@@ -204,7 +208,7 @@ fn stalls(seen: &Examination) -> Option<Finding> {
     ));
     Some(
         finding
-            .help(CPU_HELP)
+            .help(cpu_hint())
             .help("if `ps -o stat= -C etcd` prints `T`, another program pauses etcd"),
     )
 }
@@ -223,7 +227,7 @@ fn brief_pauses(seen: &Examination) -> Option<Finding> {
         })
     })?;
     let message = format!("etcd often pauses briefly on {names}, as under a CPU limit");
-    Some(Finding::warning("W0717", message).details(evidence).help(CPU_HELP))
+    Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
 }
 
 fn uneven_answers(seen: &Examination) -> Option<Finding> {
@@ -232,7 +236,7 @@ fn uneven_answers(seen: &Examination) -> Option<Finding> {
     })?;
     let message =
         format!("answers of {names} are often late: the cause is a CPU, or the network from here");
-    Some(Finding::warning("W0717", message).details(evidence).help(CPU_HELP))
+    Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
 }
 
 fn late_heartbeats(seen: &Examination) -> Option<Finding> {
@@ -249,7 +253,7 @@ fn late_heartbeats(seen: &Examination) -> Option<Finding> {
         "earlier, but not now"
     };
     let message = format!("the CPU or the disk has delayed heartbeats of {names} {when}");
-    Some(Finding::warning("W0717", message).details(evidence).help(CPU_HELP))
+    Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
 }
 
 fn uses_all_cores(process: &Process) -> bool {
@@ -279,7 +283,7 @@ fn high_use(seen: &Examination) -> Option<Finding> {
         .details(evidence)
         .details(slow.clone())
         .detail(format!("limit: {BUSY} % of the cores that etcd may use (etcdplan's own)"));
-    finding.help.extend((!slow.is_empty()).then(|| LOG_HELP.into()));
+    finding.help.extend((!slow.is_empty()).then(|| log_hint().into()));
     Some(finding.help("reduce that load, or give etcd more cores"))
 }
 

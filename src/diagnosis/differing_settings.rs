@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{listed, retention};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint, Verb};
 use crate::config::Key;
 use crate::evidence::examination::Examination;
 
@@ -22,8 +23,10 @@ const OWN_CLOCK_SECONDS: u64 = 24 * 60 * 60;
 const SOURCES: &str =
     "these values are flags, `host.env` or defaults; etcd's environment is not visible";
 
-const SAME_HELP: &str =
-    "give all members the same values in `host.env`: `etcdplan apply -f FILE --restart all`";
+fn same_values_hint() -> Hint {
+    Hint::new("give all members the same values in `host.env`")
+        .run(Verb::Apply.with([Flag::RESTART_ALL]))
+}
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let names: BTreeSet<_> =
@@ -57,7 +60,7 @@ fn difference(what: &str, values: impl Iterator<Item = (String, String)>) -> Opt
     let groups: Vec<_> =
         groups.iter().map(|(value, members)| format!("{value} on {}", listed(members))).collect();
     let message = format!("{what} differs: {}", groups.join("; "));
-    (groups.len() > 1).then(|| Finding::warning("W0725", message).help(SAME_HELP))
+    (groups.len() > 1).then(|| Finding::warning("W0725", message).help(same_values_hint()))
 }
 
 /// etcd tells members apart by their ids, and lets a copied settings file pass.
@@ -97,7 +100,7 @@ fn early_elections(seen: &Examination) -> Option<Finding> {
             .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and an election starts after {patience} ms"))
             .detail(SOURCES)
             .detail(format!("limit: {HEARTBEATS} heartbeats in an election timeout (etcd's own rule)"))
-            .help(SAME_HELP)
+            .help(same_values_hint())
     })
 }
 

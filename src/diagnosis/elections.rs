@@ -3,6 +3,7 @@
 use super::{finding, listed};
 use crate::base::amount::age;
 use crate::base::finding::Finding;
+use crate::base::help::{Hint, Subject};
 use crate::evidence::examination::{ApplyState, Examination};
 use crate::evidence::speed::{Counter, Speed};
 
@@ -79,7 +80,7 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
     let finding = finding(is_urgent, "W0712", message)
         .details(counts.chain(leaders).chain(requested).chain(late))
         .detail(format!("limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` shows the recent rate"))
-        .help("find in etcd's log which member starts the elections or leader transfers: `journalctl -u etcd -g 'election|transfer'`");
+        .help(Hint::new("find in etcd's log which member starts the elections or leader transfers").inspect(Subject::Log { pattern: "election|transfer" }));
     Some(finding)
 }
 

@@ -7,6 +7,7 @@ use super::outage::HostEvidence;
 use super::{finding, listed};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint, Verb};
 use crate::base::version::Version;
 use crate::config::Key;
 use crate::evidence::examination::Examination;
@@ -55,11 +56,11 @@ pub fn large_wal(
     let files = files.then(|| format!("`ETCD_MAX_WALS: \"{KEPT_FILES}\"`"));
     let settings = listed(count.into_iter().chain(files));
     let voters = live.map_or(sites.len(), |live| live.standing().voters);
-    let outage = if voters <= 2 { " --allow-outage" } else { "" };
+    let flags = [Flag::RESTART_ALL].into_iter().chain((voters <= 2).then_some(Flag::AllowOutage));
     finding(all.iter().any(|wal| wal.lacks_room), "W0740", message)
         .details(all.iter().map(|wal| &wal.evidence))
         .detail("etcd keeps every write since its last raft snapshot, and at least `--max-wals` files; never delete one manually")
-        .help(format!("to let etcd delete the old files, write {settings} into `host.env`: `etcdplan apply -f FILE --restart all{outage}`"))
+        .help(Hint::when("to let etcd delete the old files").say(format!("write {settings} into `host.env`")).run(Verb::Apply.with(flags)))
         .into()
 }
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Affected, LOG_HELP, cpu, finding, slow_disk, slow_links};
+use super::{Affected, cpu, finding, log_hint, slow_disk, slow_links};
 use crate::base::amount::{age, latency};
 use crate::base::finding::{Finding, Severity};
 use crate::evidence::examination::{Examination, ExaminedMember};
@@ -67,7 +67,7 @@ fn delay(code: &'static str, what: &str, affected: Affected<'_>, is_symptom: boo
     Finding::error(code, format!("{what} on {names}"))
         .details(evidence)
         .details(members.into_iter().filter_map(cpu::work))
-        .help(LOG_HELP)
+        .help(log_hint())
 }
 
 fn backlog(seen: &Examination) -> Option<Finding> {
@@ -83,7 +83,7 @@ fn backlog(seen: &Examination) -> Option<Finding> {
         .detail(format!(
             "limit: {BACKLOG}; with more unapplied entries, etcd answers `too many requests`"
         ));
-    Some(finding.help(LOG_HELP))
+    Some(finding.help(log_hint()))
 }
 
 fn failed_proposals(seen: &Examination) -> Option<Finding> {
@@ -103,7 +103,7 @@ fn failed_proposals(seen: &Examination) -> Option<Finding> {
             .details(evidence)
             .detail("a write also counts as failed if its client stops waiting")
             .detail(format!("limit: {FAILURES} in a second (etcd's mixin)"));
-    Some(finding.help(LOG_HELP))
+    Some(finding.help(log_hint()))
 }
 
 fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
@@ -133,7 +133,7 @@ fn occasional_slow_applies(seen: &Examination) -> Option<Finding> {
             .then(|| format!("{member}: {} in {}", slow.since_start, age(uptime)))
     })?;
     let message = format!("some requests took more than {} on {names}", latency(SLOW_APPLY));
-    Some(Finding::warning("W0714", message).details(evidence).help(LOG_HELP))
+    Some(Finding::warning("W0714", message).details(evidence).help(log_hint()))
 }
 
 fn is_lasting(slow_applies: &Counter, of_clients: u64) -> bool {

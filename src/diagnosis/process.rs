@@ -5,6 +5,7 @@ use std::fmt::Display;
 use super::{Affected, cpu, listed};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::speed::Process;
 
@@ -26,8 +27,10 @@ const MANY_WATCHERS: u64 = 10_000;
 /// Bytes in a second.
 const MUCH_TRAFFIC: u64 = 10 << 20;
 
-pub(super) const CLIENTS_HELP: &str =
-    "on that host, see which clients hold the connections: `ss -tni 'sport = :2379'`";
+pub(super) fn clients_hint() -> Hint {
+    Hint::new("see which clients hold the connections").run_on_host("ss -tni 'sport = :2379'")
+}
+
 pub(super) const FILES_HELP: &str =
     "if they need that many, raise `LimitNOFILE` in etcd's unit, or the container's `ulimit`";
 
@@ -49,7 +52,7 @@ pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
     let finding = Finding::problem("W0719", format!("new connections to {} get no answer", listed(places)))
         .detail("the port is open: etcd may be at its limit of open files, be paused, or still wait for a quorum after its start")
         .detail("at that limit, peers and connected clients go on working");
-    Some(finding.help(CLIENTS_HELP).help(FILES_HELP))
+    Some(finding.help(clients_hint()).help(FILES_HELP))
 }
 
 pub(super) const fn lacks_files(open: u64, limit: u64) -> bool {
@@ -76,7 +79,7 @@ fn open_files(seen: &Examination) -> Option<Finding> {
         Finding::problem("W0719", format!("etcd is running out of open files on {names}"))
             .details(evidence)
             .detail("limit: 80 % of those connections (etcdplan's own)");
-    Some(finding.help(CLIENTS_HELP).help(FILES_HELP))
+    Some(finding.help(clients_hint()).help(FILES_HELP))
 }
 
 /// Only a note: the metrics do not say how much memory the host has.
@@ -133,7 +136,7 @@ fn watchers(seen: &Examination) -> Option<Finding> {
     let finding = Finding::warning("W0716", format!("clients hold {count} watchers on {names}"))
         .details(evidence)
         .detail("if that number keeps growing, a client does not cancel its watches");
-    Some(finding.help(CLIENTS_HELP))
+    Some(finding.help(clients_hint()))
 }
 
 fn traffic(seen: &Examination) -> Option<Finding> {
@@ -143,7 +146,7 @@ fn traffic(seen: &Examination) -> Option<Finding> {
         })?;
     let bytes = Size(sum(&members, |process| process.per_second.sent_bytes));
     let message = format!("clients read {bytes} a second from {names}");
-    Some(Finding::warning("W0714", message).details(evidence).help(CLIENTS_HELP))
+    Some(Finding::warning("W0714", message).details(evidence).help(clients_hint()))
 }
 
 fn sum(members: &[&ExaminedMember], figure: impl Fn(&Process) -> u64) -> u64 {

@@ -3,6 +3,7 @@
 use super::{Affected, finding};
 use crate::base::amount::age;
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::evidence::examination::{Examination, Tuning};
 
 /// A retention beyond these is most likely meant for the other mode.
@@ -13,7 +14,7 @@ const MOST_REVISIONS: u64 = 100_000_000;
 const REVISION_PERIOD_SECONDS: u64 = 5 * 60;
 
 pub(super) const COMPACT_HELP: &str = "unless kube-apiserver compacts, write `ETCD_AUTO_COMPACTION_MODE: periodic` and \
-    `ETCD_AUTO_COMPACTION_RETENTION: 1h` into `host.env`: `etcdplan apply -f FILE --restart all`";
+    `ETCD_AUTO_COMPACTION_RETENTION: 1h` into `host.env`";
 
 #[derive(PartialEq)]
 enum Retention {
@@ -53,7 +54,11 @@ pub(super) fn endless(seen: &Examination, is_urgent: bool) -> Option<Finding> {
         Some(format!("{member}: in the mode `{mode}`, the retention `{value}` keeps {kept}"))
     })?;
     let message = format!("the retention on {names} is too long for its compaction mode");
-    Some(finding(is_urgent, "W0720", message).details(evidence).help(COMPACT_HELP))
+    Some(
+        finding(is_urgent, "W0720", message)
+            .details(evidence)
+            .help(Hint::new_settings(COMPACT_HELP)),
+    )
 }
 
 /// Whether the leader would have compacted by now, if it ran with the retention that is known here.

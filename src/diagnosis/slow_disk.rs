@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::{Affected, cpu, figures, finding, listed};
 use crate::base::amount::{Size, latency};
 use crate::base::finding::{Finding, Severity};
+use crate::base::help::{Hint, Verb};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, Speed};
@@ -245,7 +246,13 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
     if let Some((leader, _)) = members.iter().find(|(member, _)| member.leader) {
         finding = finding.detail(format!("{leader} is the leader, so its disk delays all writes"));
     }
-    Some(finding.help("if the disk itself is too slow, give the member another host in the topology file: `etcdplan plan -f FILE`"))
+    Some(
+        finding.help(
+            Hint::when("if the disk itself is too slow")
+                .say("give the member another host in the topology file")
+                .run(Verb::Plan),
+        ),
+    )
 }
 
 /// The figures of the window if it is slow, or slower than usual, and otherwise those since the start.

@@ -12,6 +12,7 @@ use super::differing_settings::DEFAULT_HEARTBEAT_MILLISECONDS;
 use super::{cpu, finding, listed, slow_disk};
 use crate::base::amount::latency;
 use crate::base::finding::{Finding, Severity};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, Reads, Speed};
@@ -74,10 +75,16 @@ pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     if !is_urgent {
         return Some(finding.detail("`--window 35s` shows every link as it is now"));
     }
-    Some(finding.help(
-        "if the distance is intended, write a longer `ETCD_HEARTBEAT_INTERVAL` and ten times that as \
-         `ETCD_ELECTION_TIMEOUT` into `host.env`: `etcdplan apply -f FILE --restart all`",
-    ))
+    Some(
+        finding.help(
+            Hint::when("if the distance is intended")
+                .say(
+                    "write a longer `ETCD_HEARTBEAT_INTERVAL` and ten times that as \
+         `ETCD_ELECTION_TIMEOUT` into `host.env`",
+                )
+                .run(Verb::Apply.with([Flag::RESTART_ALL])),
+        ),
+    )
 }
 
 pub(crate) fn links(seen: &Examination) -> Vec<Link<'_>> {

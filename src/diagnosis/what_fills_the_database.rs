@@ -4,6 +4,7 @@ use super::retention::{self, COMPACT_HELP};
 use super::{finding, listed};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint, Verb};
 use crate::evidence::examination::{DatabaseState, Examination};
 use crate::evidence::keyspace::{Keyspace, NamedUsage};
 
@@ -26,7 +27,9 @@ const MANY_LEASES: u64 = 50 * REVOKE_RATE;
 /// etcd's mixin alerts if less than half of a file is in use, and that is more than this.
 const LARGE_DATABASE: u64 = 100 << 20;
 
-const FREE_HELP: &str = "drop the history now: `etcdplan apply -f FILE --free-space`";
+fn free_space_hint() -> Hint {
+    Hint::new("drop the history now").run(Verb::Apply.with([Flag::FreeSpace]))
+}
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let uncompacted = uncompacted(seen);
@@ -116,7 +119,7 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
             retention.as_str()
         );
         let finding = Finding::warning("W0720", message).details([history.evidence, last, setting]);
-        return Some(finding.help(FREE_HELP));
+        return Some(finding.help(free_space_hint()));
     }
     let unused = seen.auto_compaction().map(|retention| {
         format!(
@@ -143,8 +146,8 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
             "limit: {MANY_REVISIONS} old revisions, or a history that is larger than both {} and the current values (etcdplan's own)",
             Size(NOTABLE)
         ))
-        .help(COMPACT_HELP);
-    Some(finding.help(FREE_HELP))
+        .help(Hint::new_settings(COMPACT_HELP));
+    Some(finding.help(free_space_hint()))
 }
 
 fn long_history(seen: &Examination) -> Option<Finding> {
@@ -158,7 +161,7 @@ fn long_history(seen: &Examination) -> Option<Finding> {
             .detail(History::of_snapshot(keys).evidence)
             .details(most_history(keys))
             .detail(limit.described);
-    Some(finding.help(FREE_HELP))
+    Some(finding.help(free_space_hint()))
 }
 
 fn most_history(keys: &Keyspace) -> Option<String> {
@@ -267,6 +270,6 @@ fn free_pages(seen: &Examination) -> Option<Finding> {
             "limit: half of the file is free, and either {} are in use (etcd's mixin) or the file has reached half of the quota",
             Size(LARGE_DATABASE)
         ))
-        .help("shrink the files: `etcdplan apply -f FILE --defragment all --if-free 40%`");
+        .help(Hint::new("shrink the files").run(Verb::Apply.with([Flag::Defragment { percent: 40 }])));
     Some(finding)
 }

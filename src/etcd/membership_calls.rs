@@ -9,6 +9,7 @@ use super::login::is_auth_error;
 use super::timeouts;
 use super::{Cluster, error_message, is_late};
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint, Members};
 use crate::cluster::action::MemberCall;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -106,8 +107,15 @@ impl Cluster {
             } else if let (MemberCall::MoveLeader { to }, true) = (call, is_late(&error)) {
                 not_elected(member, to).detail(message)
             } else if message.ends_with("unhealthy cluster") {
-                Finding::not_yet("E0427", "etcd accepts this change only after its members have been connected for 5 s")
-                    .help("if this lasts (`etcdserver: unhealthy cluster`), restart the voter that has lost a peer: `--restart NAME`")
+                Finding::not_yet(
+                    "E0427",
+                    "etcd accepts this change only after its members have been connected for 5 s",
+                )
+                .help(
+                    Hint::when("if this lasts (`etcdserver: unhealthy cluster`)")
+                        .say("restart the voter that has lost a peer")
+                        .run(Flag::Restart(Members::NAME)),
+                )
             } else {
                 not_done_yet(&message)
             }

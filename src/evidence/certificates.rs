@@ -268,14 +268,16 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
     members.dedup();
     let (what, help) = match first.kind {
         Kind::Server | Kind::Peer => {
-            let help = Remedy::RenewInPlace.into();
+            let help = Text::from(Remedy::RenewInPlace);
             (format!("the {} certificate of {}", first.kind, members.join(", ")), help)
         }
         Kind::Client => ("the client certificate".to_owned(), Remedy::RenewOwn.into()),
-        Kind::Ca if first.validity.expires < now => ("a CA certificate".to_owned(), AFTER_THE_CA),
+        Kind::Ca if first.validity.expires < now => {
+            ("a CA certificate".to_owned(), AFTER_THE_CA.into())
+        }
         Kind::Ca => {
             let help = "add a new CA to the trusted files, restart all members, then renew their certificates";
-            ("a CA certificate".to_owned(), help)
+            ("a CA certificate".to_owned(), help.into())
         }
     };
     let day: String =

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint, Members};
 use crate::base::json;
 use crate::base::text::Text;
 use crate::cluster::member::{Health, MemberId, Role};
@@ -199,15 +200,24 @@ impl Divergence {
     pub(crate) fn finding(&self, live: &Observation) -> Finding {
         let (trusted, differing) = (self.trusted(live), self.differing(live));
         if trusted.is_empty() {
-            return Finding::refusal("E0338", "members hold different data, and no majority agrees")
-                .details(self.evidence(live))
-                .help("name the member with the right data, and replace the others: `--trust NAME --replace OTHERS`");
+            return Finding::refusal(
+                "E0338",
+                "members hold different data, and no majority agrees",
+            )
+            .details(self.evidence(live))
+            .help(
+                Hint::new("name the member with the right data, and replace the others")
+                    .run(Flag::Trust.and(Flag::Replace(Members::OTHERS))),
+            );
         }
         let has_alarm = trusted.iter().all(|member| member.health == Health::Corrupt);
-        let (others, flag) = (names(differing.clone(), ", "), names(differing, ","));
+        let others = names(differing.clone(), ", ");
         let message = format!("the data of {others} differs from that of {}", names(trusted, ", "));
         let finding = Finding::refusal("E0338", message).details(self.evidence(live)).help(
-            format!("replace the differing members while they are running, so that their data is kept: `--replace {flag}`"),
+            Hint::new(
+                "replace the differing members while they are running, so that their data is kept",
+            )
+            .run(Flag::Replace(Members::named(differing))),
         );
         if has_alarm {
             return finding
@@ -216,7 +226,10 @@ impl Divergence {
         if self.trust.is_some() {
             return finding;
         }
-        finding.help("if the majority has the wrong data: `--trust NAME --replace OTHERS`")
+        finding.help(
+            Hint::when("if the majority has the wrong data")
+                .run(Flag::Trust.and(Flag::Replace(Members::OTHERS))),
+        )
     }
 
     /// A line for each group.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::help::Remedy;
+use crate::base::help::{Hint, Remedy};
 use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -189,7 +189,7 @@ pub(crate) fn with_more_room(finding: Finding, Size(size): Size) -> Finding {
     let quota = size.saturating_add(size / 2).checked_next_power_of_two().unwrap_or(u64::MAX);
     finding
         .help(format!("write `ETCD_QUOTA_BACKEND_BYTES: \"{quota}\"` into `host.env`, apply that with `--restart all`, then run `--free-space` again"))
-        .help("or delete keys or revoke leases, which etcd still allows, then run `--free-space` again")
+        .help(Hint::new("or delete keys or revoke leases, which etcd still allows, then run `--free-space` again").changes_flags())
 }
 
 /// The setting that limits the size of the database.

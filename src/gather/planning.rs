@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
-use crate::base::help::Remedy;
+use crate::base::help::{Flag, Hint, Remedy, Verb};
 use crate::base::json;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -72,7 +72,7 @@ pub async fn plan_live(
             // Without any data, the silence itself is the likelier problem.
             if seen.evidence.remains.survey.disks().next().is_none() {
                 let help = "if the members are on other hosts, write them into the file until the cluster is back";
-                return Err([before_recovery(why, help), seen.evidence.checks].concat());
+                return Err([before_recovery(why, &Hint::new(help)), seen.evidence.checks].concat());
             }
             seen
         }
@@ -81,8 +81,10 @@ pub async fn plan_live(
             seen
         }
         Err(why) if is_no_answer(&why) && change.is_some() && topology.driver.reads_disks() => {
-            let help = "if its members are only stopped, start them first: `etcdplan apply -f FILE --restart all`";
-            return Err(before_recovery(why, help));
+            let help = Hint::when("if its members are only stopped")
+                .say("start them first")
+                .run(Verb::Apply.with([Flag::RESTART_ALL]));
+            return Err(before_recovery(why, &help));
         }
         seen => seen?,
     };
@@ -117,10 +119,10 @@ async fn add_checks(seen: &mut Recording, plan: &Document, hosts: &mut impl Host
 }
 
 /// Adds a help to the findings that no member answers. The least destructive way comes first.
-fn before_recovery(mut silence: Vec<Finding>, help: &str) -> Vec<Finding> {
+fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
     for finding in &mut silence {
         let offers_recovery = finding.withdraw(Remedy::Recover);
-        finding.help.push(help.into());
+        finding.help.push(hint.clone().into());
         finding.help.extend(offers_recovery.then(|| Remedy::Recover.into()));
     }
     silence
@@ -144,7 +146,10 @@ async fn add_remains(
 pub(crate) fn needs_ssh(flag: &str) -> Finding {
     Finding::refusal("E0519", format!("`{flag}` needs the driver `ssh`"))
         .help("write `driver: { kind: ssh }` into the file")
-        .help("to give every member the file's settings with this driver: `--restart all`")
+        .help(
+            Hint::when("to give every member the file's settings with this driver")
+                .run(Flag::RESTART_ALL),
+        )
 }
 
 /// A member continues to defragment after its apply is killed. Until it finishes, a plan of upkeep would treat it as

@@ -2,6 +2,7 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
@@ -97,10 +98,12 @@ pub async fn check_before_start(
         return Ok(());
     };
     let help = match job.kind.replaced_cluster() {
-        None => format!("if its data is lost, replace it: `--replace {}`", job.member),
-        Some(_) => "restore the data with the `ETCD_INITIAL_CLUSTER_TOKEN` that etcdplan passes to your program".into(),
+        None => Hint::replace_if_lost(&job.member),
+        Some(_) => Hint::new(
+            "restore the data with the `ETCD_INITIAL_CLUSTER_TOKEN` that etcdplan passes to your program",
+        ),
     };
-    let disk = match inspection.await.map_err(|error| error.help(&help))? {
+    let disk = match inspection.await.map_err(|error| error.help(help.clone()))? {
         Inspected::NotPossible => return Ok(()),
         Inspected::Empty => None,
         Inspected::Found(found) => Some(found.disk),
@@ -115,10 +118,9 @@ pub async fn check_before_start(
         Some(disk) if disk.flaw.is_some() => "has damaged data".to_owned(),
         Some(_) => return Ok(()),
     };
-    let moved = format!(
-        "if a move that was given up has left its data on another host, replace it too: `--replace {}`",
-        job.member
-    );
+    let moved = Hint::when("if a move that was given up has left its data on another host")
+        .say("replace it too")
+        .run(Flag::replace(&job.member));
     let refusal = Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help);
     Err(if is_empty && !job.replaces_cluster() { refusal.help(moved) } else { refusal })
 }

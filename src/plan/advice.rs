@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Help, Part, THEN};
+use crate::base::help::{Command, Hint, Step, Verb};
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
@@ -72,73 +72,76 @@ impl Advisor<'_> {
         let shown: Vec<_> = findings.iter().map(|finding| finding.message.clone()).collect();
         for finding in findings.iter_mut().filter(|finding| is_chosen(finding)) {
             for help in mem::take(&mut finding.help) {
-                self.add_checked(finding, help, &shown, DEPTH);
+                self.add_checked(finding, help.hint(), &shown, DEPTH);
             }
         }
     }
 
     /// Adds a help, or else what stands in its way. The obstacles that are `settled` have been dealt with before it.
-    pub(crate) fn offer(self, finding: &mut Finding, help: Text, settled: &[Text]) {
+    pub(crate) fn offer(self, finding: &mut Finding, hint: Hint, settled: &[Text]) {
         let (Self { topology, seen, .. }, request) = (self, Request::default());
         Advisor { topology, seen, refused: Some(&request) }
-            .add_checked(finding, help, settled, DEPTH);
+            .add_checked(finding, hint, settled, DEPTH);
     }
 
-    /// Why the command of a help is refused. Empty: it is accepted, or cannot be planned from the evidence at hand.
-    pub(crate) fn obstacles(self, help: &Text) -> Vec<Finding> {
-        let plan = Offer::in_help(help, self).and_then(|offer| self.plan(&offer));
+    /// Why a command is refused. Empty: it is accepted, or cannot be planned from the evidence at hand.
+    pub(crate) fn obstacles(self, command: &Command) -> Vec<Finding> {
+        let plan = Offer::new(command, self).and_then(|offer| self.plan(&offer));
         plan.as_ref().map(obstacles).unwrap_or_default()
     }
 
-    fn add_checked(self, finding: &mut Finding, help: Text, shown: &[Text], depth: usize) {
-        let planned = Offer::in_help(&help, self).and_then(|it| Some((self.plan(&it)?, it)));
-        let Some((plan, offer)) = planned else { return add_once(&mut finding.help, help) };
+    fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Text], depth: usize) {
+        let Some(command) = hint.command() else { return add_once(&mut finding.help, hint) };
+        let planned = Offer::new(command, self).and_then(|it| Some((self.plan(&it)?, it)));
+        let Some((plan, offer)) = planned else { return add_once(&mut finding.help, hint) };
         let (known, new): (Vec<_>, Vec<_>) =
             obstacles(&plan).into_iter().partition(|it| shown.contains(&it.message));
         // The only remedy for this obstacle is to take back the `--lost` that an earlier remedy has added.
-        if depth < DEPTH && new.iter().any(|obstacle| obstacle.code == "E0483") {
+        if depth < DEPTH && new.iter().any(|obstacle| obstacle.code == code::NOT_LOST) {
             return;
         }
         if new.is_empty() {
             // Several refusals of one plan are mended together. Anywhere else, the known obstacle has its own help.
             if known.is_empty() || self.refused.is_some() {
-                for effect in surprises(&plan, &offer) {
-                    add_once(&mut finding.details, effect.into());
+                for effect in surprises(&plan, command, &offer) {
+                    add_once(&mut finding.details, effect);
                 }
-                add_once(&mut finding.help, help);
+                add_once(&mut finding.help, hint);
             }
             return;
         }
-        let (mut leads_on, condition) = (false, Help::from(&help).condition());
+        let mut leads_on = false;
         let shown = &[shown, &new.iter().map(|it| it.message.clone()).collect::<Vec<_>>()].concat();
         for mut obstacle in new {
-            let line = format!("`{}` is refused: {}", offer.title(), obstacle.message.as_str());
-            add_once(&mut finding.details, line.into());
+            let line = format!("`{}` is refused: {}", command.title(), obstacle.message.as_str());
+            add_once(&mut finding.details, line);
             for line in obstacle.details.iter().take(2).cloned() {
                 add_once(&mut finding.details, line);
             }
             // The name is that of a member, and no misspelling.
-            if obstacle.code == "E0210" {
-                obstacle.help = vec!["add that member to `members` in the file".into()];
+            if obstacle.code == code::UNKNOWN_NAME {
+                obstacle.help =
+                    vec![Hint::new("add that member to `members` in the file").edits_file().into()];
             }
-            for remedy in &obstacle.help {
-                let parts = Help::from(remedy);
-                let is_offer = parts.offer().is_some();
+            for mut remedy in obstacle.hints() {
                 // Any other remedy only clears the way for the command.
-                leads_on |= parts.0.iter().any(|part| matches!(part, Part::Flag { .. }))
-                    || parts.offers("recover");
-                let remedy = offer.continued_by(remedy);
-                let remedy = format!("{condition}{}", remedy.as_str()).into();
+                leads_on |= remedy.step == Step::ChangeFlags || remedy.runs(Verb::Recover);
+                if let Step::Run(added @ Command { verb: None, .. }) = &mut remedy.step {
+                    *added = mem::take(&mut added.flags)
+                        .into_iter()
+                        .fold(command.clone(), Command::with);
+                    leads_on = true;
+                }
+                remedy.conditions.splice(0..0, hint.conditions.first().cloned());
                 match depth.checked_sub(1) {
                     Some(depth) => self.add_checked(finding, remedy, shown, depth),
-                    None if is_offer => {}
+                    None if remedy.command().is_some() => {}
                     None => add_once(&mut finding.help, remedy),
                 }
             }
         }
         if !leads_on {
-            let step = help.as_str().strip_prefix(THEN).unwrap_or(help.as_str());
-            add_once(&mut finding.help, format!("{THEN}{step}").into());
+            add_once(&mut finding.help, hint.next());
         }
     }
 
@@ -184,15 +187,14 @@ fn is_refusal(finding: &Finding) -> bool {
 
 /// A refusal that asks for a new recording is about the evidence at hand, which the command gathers itself.
 fn obstacles(plan: &Document) -> Vec<Finding> {
-    let asks_for_evidence = |help: &Text| Help::from(help).offers("observe");
     let refusals = plan.findings.iter().filter(|finding| is_refusal(finding));
-    refusals.filter(|finding| !finding.help.iter().any(asks_for_evidence)).cloned().collect()
+    refusals.filter(|finding| !code::LACKS_EVIDENCE.contains(&&*finding.code)).cloned().collect()
 }
 
 /// What an accepted command does that its help does not say.
-fn surprises(plan: &Document, offer: &Offer) -> Vec<String> {
+fn surprises(plan: &Document, command: &Command, offer: &Offer) -> Vec<String> {
     let named = offer.request.change().map(|asked| &asked.members.restart | &asked.members.replace);
-    let named = named.filter(|named| !named.is_empty() && offer.is_whole_command());
+    let named = named.filter(|named| !named.is_empty() && command.verb.is_some());
     let unasked = plan.changes.iter().filter(|change| {
         let is_asked = |named: &BTreeSet<_>| change.entry.iter().any(|name| named.contains(name));
         change.kind != ChangeKind::Keep && named.as_ref().is_some_and(|named| !is_asked(named))
@@ -206,7 +208,8 @@ fn surprises(plan: &Document, offer: &Offer) -> Vec<String> {
     of_file.into_iter().chain(grave).collect()
 }
 
-fn add_once(lines: &mut Vec<Text>, line: Text) {
+fn add_once(lines: &mut Vec<Text>, line: impl Into<Text>) {
+    let line = line.into();
     if !lines.contains(&line) {
         lines.push(line);
     }

@@ -1,6 +1,7 @@
 //! Whether the cluster that answers is the one that the topology file means, and the addresses are its own.
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -53,7 +54,7 @@ pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Opt
     let (finding, urls): (_, Vec<_>) = if matches!(task, Task::Bootstrap) {
         let finding =
             Finding::refusal("E0542", "a process already listens at an address of the new cluster")
-                .help("if it is an etcd that has lost its quorum: `etcdplan recover -f FILE`");
+                .help(Hint::when("if it is an etcd that has lost its quorum").run(Verb::Recover));
         (finding, listening.iter().collect())
     } else {
         // A plan that continues an apply may still have to stop the process of a removed member.
@@ -98,16 +99,12 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
 }
 
 /// If nothing answers and the file has no ids, the cluster may not exist yet.
-pub(crate) fn offer_bootstrap(
-    mut why: Vec<Finding>,
-    topology: &Topology,
-    file: &str,
-) -> Vec<Finding> {
+pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec<Finding> {
     let silence = why.iter_mut().find(|finding| finding.code == code::NO_ANSWER);
     if let Some(silence) = silence.filter(|_| is_not_pinned(topology).is_ok()) {
-        let file = shell_words::quote(file);
-        let help =
-            format!("if this is a new cluster, create it: `etcdplan apply -f {file} --bootstrap`");
+        let help = Hint::when("if this is a new cluster")
+            .say("create it")
+            .run(Verb::Apply.with([Flag::Bootstrap]));
         silence.help.push(help.into());
     }
     why
@@ -166,6 +163,6 @@ fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
         "the file names an existing cluster, but that cluster does not answer",
     )
     .details(ids)
-    .help("to bring that cluster back: `etcdplan recover -f FILE`")
+    .help(Hint::when("to bring that cluster back").run(Verb::Recover))
     .help("if the cluster is gone and nobody needs its data: delete these ids from the file"))
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::{Finding, code, permit};
+use crate::base::help::{Flag, Hint};
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -75,7 +76,7 @@ fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
         });
     let outage = (!draft.limits.allow_outage).then(|| {
         Finding::refusal("E0311", format!("destroying `{name}` stops all reads and writes"))
-            .help("accept the outage: `--allow-outage`")
+            .help(Hint::new("accept the outage").run(Flag::AllowOutage))
     });
     permit(id.clone().err().into_iter().chain(protected).chain(outage).collect())?;
     Ok(id?)

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, Severity};
+use crate::base::help::{Flag, Hint};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -39,7 +40,9 @@ pub(super) fn check_consent(plan: &Document, asked: &Requests) -> Result<(), Fin
     if divergence.trust.is_some() || !plan.changes.iter().any(is_unasked) {
         return Ok(());
     }
-    let help = "to remove the differing members as the file says, name a member that has the correct data: `--trust NAME`";
+    let help = Hint::when("to remove the differing members as the file says")
+        .say("name a member that has the correct data")
+        .run(Flag::Trust);
     Err(divergence.finding(&plan.base).help(help))
 }
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code, permit};
+use crate::base::help::{Flag, Hint};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::Op;
@@ -121,7 +122,7 @@ fn member_is_down(plan: &Document, change: &Change, earlier: &Reboots) -> Option
 pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
     finding
         .help(format!("bring back {member}, and run the same command again"))
-        .help(format!("if its data is lost, replace it, without `--reboot`: `--replace {member}`"))
+        .help(Hint::when("if its data is lost").say("replace it, without `--reboot`").run(Flag::replace(member)))
 .help("if its host is gone, replace its entry in the file with one for a new host, and leave out `--reboot`")
 }
 

@@ -13,6 +13,7 @@ use std::fmt::Display;
 use serde::Deserialize;
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::{Hint, Verb};
 use crate::base::json;
 use crate::evidence::hosts::HostSection;
 use crate::evidence::silence::Silence;
@@ -145,7 +146,7 @@ impl Document {
 fn unreadable(reason: impl Display) -> Finding {
     Finding::error(code::NOT_A_PLAN, "cannot read this as a saved plan")
         .detail(reason)
-        .help("if it is a topology file: `etcdplan apply -f FILE`")
+        .help(Hint::when("if it is a topology file").run(Verb::Apply))
         .help(HELP)
 }
 

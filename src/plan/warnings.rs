@@ -3,6 +3,7 @@
 //! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::{Flag, Hint};
 use crate::base::url::Scheme;
 use crate::cluster::member::Health;
 use crate::cluster::observation::Disturbance;
@@ -120,14 +121,15 @@ fn a_member_is_down(plan: &Document, change: &Change) -> Option<Finding> {
     let mut finding = Finding::warning("W0305", message);
     finding.details.extend(live.reason.clone());
     if is_kept && !live.health.may_run() {
-        finding = finding.help(format!("start it: `--restart {member}`"));
+        finding = finding.help(Hint::new("start it").run(Flag::restart(member)));
     }
     if is_kept && live.health == Health::Isolated {
-        finding = finding
-            .help(format!("if it does not listen at its peer URLs yet: `--restart {member}`"));
+        finding = finding.help(
+            Hint::when("if it does not listen at its peer URLs yet").run(Flag::restart(member)),
+        );
     }
     if !live.health.may_run() || live.health == Health::Corrupt {
-        finding = finding.help(format!("if its data is lost, replace it: `--replace {member}`"));
+        finding = finding.help(Hint::replace_if_lost(member));
     }
     Some(finding)
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::base::amount::now;
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::Help;
+use crate::base::help::Verb;
 use crate::base::text::Text;
 use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::{LastApply, Observation};
@@ -154,7 +154,7 @@ impl Checkup {
         self.findings.extend(certain);
         self.warnings.splice(0..0, others);
         for finding in self.findings.iter_mut().chain(&mut self.warnings) {
-            finding.help.retain(|help| !Help::from(help).offers("doctor"));
+            finding.help.retain(|help| !help.hint().runs(Verb::Doctor));
         }
         let all = self.findings.iter_mut().chain(&mut self.warnings);
         evidence.sites().adapt_help(all.chain(self.unanswered.iter_mut().flatten()));
@@ -241,8 +241,7 @@ impl Checkup {
         let causes = self.problems().take(self.incidents());
         blocks.extend(causes.map(|cause| text::finding("Problem: ", cause)));
         let is_about_outage = |finding: &&Finding| {
-            let mut words = finding.message.as_str().split([' ', ',', ':', '`']);
-            words.any(|word| {
+            finding.message.words().any(|word| {
                 self.causes.iter().flat_map(|it| &it.members).any(|name| **name == *word)
             })
         };

@@ -58,7 +58,7 @@ fn stake(code: &str) -> Stake {
     match listed {
         Some((stake, _)) => *stake,
         // A refusal of the rule book that does not block this plan: an alarm, or a lost quorum.
-        None if code.starts_with("E03") => Stake::Outage,
+        None if !code::is_warning(code) => Stake::Outage,
         None => Stake::Other,
     }
 }

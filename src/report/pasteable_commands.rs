@@ -3,11 +3,13 @@
 //! A rule does not know the command line, and writes `etcdplan apply -f FILE`. Plans and JSON keep those words, so that
 //! no id depends on how a command was typed.
 
+use std::mem;
 use std::ops::Range;
 
 use crate::base::finding::Finding;
-use crate::base::help::{Help, Part, Program};
-use crate::base::text::acts;
+use crate::base::help::markup::{Markup, Part, Program};
+use crate::base::help::{Hint, Order, Step};
+use crate::base::text::{Text, acts};
 use crate::report::Report;
 use crate::report::plan::FILE;
 
@@ -27,16 +29,21 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
         return;
     }
     for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
-        let mut parts = Help::from(&*help);
-        for part in &mut parts.0 {
-            if let Part::Command { program: Program::Etcdplan, arguments } = part
-                && let Some(place) = place_of_file(arguments)
-            {
-                arguments.splice(place, [target.clone()]);
-            }
-        }
-        *help = parts.into();
+        fill_in(help, |arguments, place| drop(arguments.splice(place, [target.clone()])));
     }
+}
+
+/// Lets `fill` edit the arguments of each command that needs a cluster.
+fn fill_in(help: &mut Text, fill: impl Fn(&mut Vec<String>, Range<usize>)) {
+    let mut parts = Markup::from(&*help);
+    for part in &mut parts.0 {
+        if let Part::Command { program: Program::Etcdplan, arguments } = part
+            && let Some(place) = place_of_file(arguments)
+        {
+            fill(arguments, place);
+        }
+    }
+    *help = parts.into();
 }
 
 /// The same without a topology file. `doctor` gets the flags in `access`, which let it read the hosts. Before any other
@@ -47,32 +54,28 @@ pub(crate) fn complete_without_file(
     access: &str,
 ) {
     for finding in findings {
-        let all: Vec<_> = finding.help.drain(..).map(|help| Help::from(&help)).collect();
-        let (mut file, has_command) = (None, all.iter().flat_map(|help| &help.0).any(needs_file));
-        let is_about_file =
-            |part: &Part| needs_file(part) || (has_command && matches!(part, Part::Field(_)));
-        for mut parts in all {
-            file.take_if(|_| parts.is_alternative());
+        let needs_file = |help: &Text| Markup::from(help).0.iter().any(needs_file);
+        let (mut file, has_command) = (None, finding.help.iter().any(needs_file));
+        for mut help in mem::take(&mut finding.help) {
+            let hint = help.hint();
+            file.take_if(|_| hint.order == Order::Alternative);
             if file.is_none()
-                && parts.0.iter().any(is_about_file)
+                && (needs_file(&help) || (has_command && hint.step == Step::Edit))
                 && let Some(name) = files.next()
             {
                 let adopt = format!("write a topology file: `etcdplan adopt {access} -o {name}`");
-                finding.help.push(parts.insert_step_before(&adopt).into());
-                file = Some(name);
+                let [first, second] = hint.preceded_by(Hint::new(adopt));
+                finding.help.push(first.into());
+                (help, file) = (second.into(), Some(name));
             }
-            for part in &mut parts.0 {
-                let Part::Command { program: Program::Etcdplan, arguments } = part else {
-                    continue;
-                };
-                let Some(place) = place_of_file(arguments) else { continue };
+            fill_in(&mut help, |arguments, place| {
                 if is_doctor(arguments) {
                     *arguments = vec![format!("doctor {access}")];
                 } else if let Some(file) = &file {
                     arguments.splice(place, [format!("-f {file}")]);
                 }
-            }
-            finding.help.push(parts.into());
+            });
+            finding.help.push(help);
         }
     }
 }
@@ -113,6 +116,7 @@ fn place_of_file(arguments: &[String]) -> Option<Range<usize>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::help::{Flag, Verb};
 
     fn completed(help: &str, file: &str) -> String {
         let mut findings = [Finding::error("E0001", "").help(help)];
@@ -132,11 +136,12 @@ mod tests {
     #[test]
     fn each_way_has_its_file_written_in_a_step_of_its_own() {
         let mut findings = [Finding::problem("W0305", "")];
+        let start = Hint::new("start it").run(Verb::Apply.with([Flag::restart("a")]));
         let helps = [
-            "stop it",
-            "then add it to `members`",
-            "then let it join: `etcdplan apply -f FILE`",
-            "or, to keep its data: start it: `etcdplan apply -f FILE --restart a`",
+            Hint::new("stop it"),
+            Hint::new("add it to `members`").edits_file().next(),
+            Hint::new("let it join").run(Verb::Apply).next(),
+            Hint { order: Order::Alternative, title: Some("to keep its data".into()), ..start },
         ];
         findings[0].help = helps.map(Into::into).into();
         complete_without_file(&mut findings, ["1", "2"].map(str::to_owned).into_iter(), "-H");

@@ -43,16 +43,16 @@ fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<Renaming<'f>> 
     if first.code != other.code || first.at != other.at || shape(first) != shape(other) {
         return None;
     }
-    let mut pairs = words(&first.message).zip(words(&other.message));
+    let mut pairs = first.message.words().zip(other.message.words());
     let (old, new) = pairs.find(|(old, new)| old != new)?;
     // The operator must follow the help of each refusal, so none of its commands may be left out.
-    let has_own_help = first.help.iter().flat_map(words).any(|word| word == old);
+    let has_own_help = first.help.iter().flat_map(Text::words).any(|word| word == old);
     if has_own_help && first.severity != Severity::Warning {
         return None;
     }
     let is_renamed = |(first, other): (&Text, &Text)| {
-        let pairs = words(first).zip(words(other));
-        words(first).count() == words(other).count()
+        let pairs = first.words().zip(other.words());
+        first.words().count() == other.words().count()
             && pairs.into_iter().all(|(one, two)| one == two || (one, two) == (old, new))
     };
     (is_name(new, &other.message) && lines(first).zip(lines(other)).all(is_renamed))
@@ -61,16 +61,13 @@ fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<Renaming<'f>> 
 
 /// A name is the subject of the message, or is marked as code. A number or a version is no name.
 fn is_name(word: &str, message: &Text) -> bool {
-    let is_named = words(message).next() == Some(word) || message.as_str().contains(&code(word));
+    let is_named =
+        message.words().next() == Some(word) || message.code_spans().any(|span| span == word);
     is_named && (word.contains(char::is_alphabetic) || word.parse::<IpAddr>().is_ok())
 }
 
 fn lines(finding: &Finding) -> impl Iterator<Item = &Text> {
     [&finding.message].into_iter().chain(&finding.details).chain(&finding.help)
-}
-
-fn words(text: &Text) -> impl Iterator<Item = &str> {
-    text.as_str().split([' ', '`', ',', ':', ';']).filter(|word| !word.is_empty())
 }
 
 #[cfg(test)]

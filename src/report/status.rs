@@ -8,6 +8,7 @@ mod hosts;
 mod metrics;
 
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -255,7 +256,7 @@ fn down(live: &Observation, member: &LiveMember) -> Finding {
     let mut finding = Finding::warning("W0305", format!("{member} is {}", condition(member)));
     finding.details.extend(member.reason.clone());
     // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
-    let plan = |option: &str| code(format!("etcdplan plan -f FILE --{option} {member}"));
+    let plan = |flag| Verb::Plan.with([flag]);
     let mut answering = member.client_urls.iter().filter_map(|url| live.strangers.get(url));
     if let Some(other) = answering.find(|id| id.is_other_than(live.cluster_id)) {
         return finding
@@ -263,11 +264,11 @@ fn down(live: &Observation, member: &LiveMember) -> Finding {
                 "the etcd at its address belongs to cluster {other}, and must stay down"
             ))
             .detail("it may have acknowledged writes that this cluster lacks")
-            .help("to compare both sides first: `etcdplan doctor -f FILE --hosts`")
+            .help(Hint::ask_doctor("to compare both sides first"))
             .help("otherwise stop that etcd, and move its data away")
-            .help(format!("then replace the member: {}", plan("replace")));
+            .help(Hint::new("replace the member").run(plan(Flag::replace(member))).next());
     }
-    let why = "to see why: `etcdplan doctor -f FILE --hosts`";
+    let why = Hint::ask_doctor("to see why");
     if member.health.may_run() {
         return if member.health == Health::Corrupt { finding } else { finding.help(why) };
     }
@@ -278,7 +279,7 @@ fn down(live: &Observation, member: &LiveMember) -> Finding {
     }
     finding
         .help(why)
-        .help(format!("start it: {}", plan("restart")))
-        .help(format!("if its data is lost, replace it: {}", plan("replace")))
+        .help(Hint::new("start it").run(plan(Flag::restart(member))))
+        .help(Hint::replace_if_lost(member).run(plan(Flag::replace(member))))
         .help("if its host is gone, replace its entry in the file with one for a new host")
 }

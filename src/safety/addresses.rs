@@ -1,6 +1,7 @@
 //! Peer URLs must be valid, and reachable by the other members.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::base::url::{Scheme, Urls};
 use crate::base::version::Version;
 use crate::cluster::member::{Name, Role};
@@ -62,7 +63,7 @@ pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
     let message = format!("etcd would list the learner {} as a voter", case.member);
     Finding::refusal("E0324", message)
         .detail("etcd issue 21694, fixed in 3.5.31 and 3.6.12")
-        .help(format!("replace the learner with a new member: `--replace {}`", case.member))
+        .help(Hint::new("replace the learner with a new member").run(Flag::replace(case.member)))
         .into()
 }
 

@@ -2,7 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::base::finding::code::UNFINISHED_APPLY;
-use crate::base::help::Remedy;
+use crate::base::help::{Flag, Hint, Members, Remedy};
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{Disturbance, LastApply, Observation};
@@ -90,5 +90,5 @@ pub(super) fn a_corrupt_member_leaves_first(case: &Case<'_>) -> Option<Finding> 
     if unasked.is_empty() {
         return Some(finding);
     }
-    Some(finding.help(format!("replace it first: `--replace {}`", unasked.join(","))))
+    Some(finding.help(Hint::new("replace it first").run(Flag::Replace(Members::named(unasked)))))
 }

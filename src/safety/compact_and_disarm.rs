@@ -2,10 +2,10 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity};
+use crate::base::help::{Flag, Hint, Members};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{AlarmKind, Op};
-use crate::evidence::comparison::names;
 use crate::evidence::databases::{leaves_room, with_more_room};
 use crate::safety::{Case, NamedEvidence, when};
 
@@ -55,16 +55,11 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
     let finding = Finding::refusal("E0383", "the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
     if full().all(|member| member.role == Role::Learner) {
-        let learners = names(full(), ",");
-        return Some(finding.help(format!(
-            "a learner cannot be defragmented, so replace it, with a file that changes nothing else: `--replace {learners} --allow-outage`"
-        )));
+        return Some(finding.help(Hint::new("a learner cannot be defragmented, so replace it, with a file that changes nothing else").run(Flag::Replace(Members::named(full())).and(Flag::AllowOutage))));
     }
-    let cut_off = names(full().filter(|member| member.health == Health::Isolated), ",");
+    let cut_off: Vec<_> = full().filter(|member| member.health == Health::Isolated).collect();
     if !cut_off.is_empty() {
-        return Some(finding.help(format!(
-            "only a healthy member is defragmented, so restart it, with a file that changes nothing else: `--restart {cut_off} --allow-outage`"
-        )));
+        return Some(finding.help(Hint::new("only a healthy member is defragmented, so restart it, with a file that changes nothing else").run(Flag::Restart(Members::named(&cut_off)).and(Flag::AllowOutage))));
     }
     // A member that was down has neither compacted nor defragmented, so the others show what it could free.
     let least = live.members.iter().filter_map(|member| Some(databases.get(member)?.in_use)).min();

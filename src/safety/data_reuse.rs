@@ -1,6 +1,7 @@
 //! No data is used twice, forgotten, or cleared by mistake.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::cluster::member::Health;
 use crate::cluster::model::Member;
 use crate::cluster::op::Op;
@@ -11,7 +12,7 @@ pub(super) fn nobody_starts_without_data(case: &Case<'_>) -> Option<Finding> {
     when(case.op.starts() && case.target()?.health == Health::Wiped)?;
     Finding::refusal("E0342", format!("the data directory of {} is empty", case.member))
         .detail("a voter that has forgotten its votes may vote twice")
-        .help(format!("let a new member take its place: `--replace {}`", case.member))
+        .help(Hint::new("let a new member take its place").run(Flag::replace(case.member)))
         .into()
 }
 
@@ -22,7 +23,7 @@ pub(super) fn no_restart_cures_corruption(case: &Case<'_>) -> Option<Finding> {
         "E0331",
         format!("{} holds different data, and a restart does not repair it", case.member),
     )
-    .help(format!("replace it first: `--replace {}`", case.member))
+    .help(Hint::new("replace it first").run(Flag::replace(case.member)))
     .into()
 }
 
@@ -56,7 +57,7 @@ pub(super) fn only_a_lost_cluster_is_restored(case: &Case<'_>) -> Option<Finding
     when(!puts_removed_aside(case))?;
     let (name, voter) = case.other_voters().find(|(_, voter)| voter.health.may_run())?;
     Finding::refusal("E0482", format!("the cluster may be alive: {name} is {}", voter.health))
-        .help(format!("start {name}, or confirm that it is lost: `--lost {name}`"))
+        .help(Hint::new(format!("start {name}, or confirm that it is lost")).run(Flag::lost(name)))
         .into()
 }
 

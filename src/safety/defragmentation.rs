@@ -5,6 +5,7 @@
 //! be healthy. Unlike a restart, it ends by itself, so `--allow-outage` lets it suspend the quorum of any cluster.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -16,7 +17,12 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Fi
     let (name, member) = (case.member, case.target()?);
     if member.role == Role::Learner {
         return Finding::refusal("E0381", format!("cannot defragment {name}: it is a learner"))
-            .help(format!("defragment the voters, then replace the learner so that it copies their data: `--replace {name}`"))
+            .help(
+                Hint::new(
+                    "defragment the voters, then replace the learner so that it copies their data",
+                )
+                .run(Flag::replace(name)),
+            )
             .into();
     }
     when(member.health != Health::Healthy)?;
@@ -37,7 +43,7 @@ pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
         .find(|(_, voter)| matches!(voter.health, Health::Behind | Health::Leaderless))?;
     let message = format!("{} must wait: {name} may be catching up", case.action.doing());
     Finding::not_yet("E0382", message)
-        .help("if that voter stays disconnected: `--allow-outage`")
+        .help(Hint::when("if that voter stays disconnected").run(Flag::AllowOutage))
         .into()
 }
 

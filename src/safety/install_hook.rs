@@ -1,6 +1,7 @@
 //! What the hook `install` has done to one member is not done to the next.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
@@ -12,9 +13,16 @@ pub(super) fn none_has_failed(case: &Case<'_>) -> Option<Finding> {
     when(version != target.version || is_untried(case.member))?;
     let (name, _) =
         case.other_members().find(|(name, other)| is_untried(*name) && !other.health.may_run())?;
-    Finding::refusal("E0439", format!("{name} has not come back since the hook `install` ran for it"))
-        .detail(format!("the same could happen to {}", case.member))
-        .help(format!("find the cause in its log, and start it first: `--restart {name}`"))
-        .help(format!("if it is lost, replace it first, with `cluster.version` set to the running version: `--replace {name}`"))
-        .into()
+    Finding::refusal(
+        "E0439",
+        format!("{name} has not come back since the hook `install` ran for it"),
+    )
+    .detail(format!("the same could happen to {}", case.member))
+    .help(Hint::new("find the cause in its log, and start it first").run(Flag::restart(name)))
+    .help(
+        Hint::when("if it is lost")
+            .say("replace it first, with `cluster.version` set to the running version")
+            .run(Flag::replace(name)),
+    )
+    .into()
 }

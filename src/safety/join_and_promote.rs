@@ -1,6 +1,7 @@
 //! Members join one at a time, and become voters once they are in sync.
 
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::model::look_elsewhere;
 use crate::safety::{Case, is_down, when};
@@ -69,8 +70,8 @@ pub(super) fn learners_catch_up_undisturbed(case: &Case<'_>) -> Option<Finding> 
         "E0320",
         format!("{} must wait: learner {name} is catching up", case.action.doing()),
     )
-    .help(format!(
+    .help(Hint::new(format!(
         "if the learner never catches up: remove {name} from the file, and apply with `--allow-outage`"
-    ))
+    )).changes_flags())
     .into()
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use crate::base::finding::{Finding, Severity};
+use crate::base::help::{Hint, Verb};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
 use crate::safety::Case;
@@ -187,9 +188,10 @@ pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
 pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
     let all_fixed = advised_release(version);
     let finding = listing(version, format!("etcd {version} has known bugs"))?;
-    let finding = finding.help(format!(
-        "upgrade to {all_fixed} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"
-    ));
+    let finding = finding.help(
+        Hint::new(format!("upgrade to {all_fixed} or later, by `cluster.version` in the file"))
+            .run(Verb::Plan),
+    );
     let loses_writes = LOSES_WRITES.contains(&version)
         || (voters == 1 && LOSES_WRITES_ALONE.iter().any(|range| range.contains(&version)));
     let severity = if loses_writes { Severity::Error } else { Severity::Warning };

@@ -1,6 +1,7 @@
 //! The leader hands over leadership before it goes down.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::safety::Case;
@@ -47,7 +48,7 @@ pub(super) fn next_leader_reaches_everyone(case: &Case<'_>) -> Option<Finding> {
     Finding::not_yet("E0329", message)
         .detail(evidence)
         .help("let both reach each other's peer URL: check firewalls and peer certificates")
-        .help("if the repair needs a restart: first restart only the end that needs it, with `--restart NAME`")
-        .help("to accept that the member is cut off: `--allow-outage`")
+        .help(Hint::new("if the repair needs a restart: first restart only the end that needs it, with `--restart NAME`").changes_flags())
+        .help(Hint::when("to accept that the member is cut off").run(Flag::AllowOutage))
         .into()
 }

@@ -1,7 +1,7 @@
 //! Enough voters are left, at every moment.
 
 use crate::base::finding::Finding;
-use crate::base::help::GROW_FIRST;
+use crate::base::help::{Flag, GROW_FIRST, Hint};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::model::{ClusterModel, Member, look_elsewhere};
 use crate::cluster::op::Op;
@@ -96,7 +96,7 @@ pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
             ))
             .help(format!("bring back {}", down.join(", ")))
     };
-    Some(finding.help("accept the outage: `--allow-outage`"))
+    Some(finding.help(Hint::new("accept the outage").run(Flag::AllowOutage)))
 }
 
 /// Below the floor, a step that makes nothing worse is allowed, because it may bring the cluster back above the floor.

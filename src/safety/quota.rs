@@ -3,6 +3,7 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::evidence::databases::{DEFAULT_QUOTA, NEARLY_FULL, QUOTA};
 use crate::safety::{Case, when};
 
@@ -74,8 +75,10 @@ impl NextQuota {
         if severity == Severity::Refusal
             && matches!(situation, Situation::Restart | Situation::Join)
         {
-            finding = finding
-                .help("to make the database smaller first: `etcdplan apply -f FILE --free-space`");
+            finding = finding.help(
+                Hint::when("to make the database smaller first")
+                    .run(Verb::Apply.with([Flag::FreeSpace])),
+            );
         }
         Some(Finding { severity, ..finding })
     }

@@ -1,6 +1,7 @@
 //! Which etcd versions can run in one cluster.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -84,7 +85,10 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
         let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
         let finding = Finding::refusal("E0209", message);
         let finding = if can_downgrade(live, wanted) {
-            finding.help("to downgrade, which converts the members' data first: add `--downgrade`")
+            finding.help(
+                Hint::when("to downgrade, which converts the members' data first")
+                    .run(Flag::Downgrade),
+            )
         } else if wanted >= Version::new(3, 5, 0) {
             let (major, next) = (live.major, live.minor.saturating_sub(1));
             finding.help(format!("go to {major}.{next} first: one minor version at a time"))

@@ -9,6 +9,7 @@ use super::protobuf::{number, part, parts};
 use super::unpacked_backup::UnpackedBackup;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint, Verb};
 use crate::evidence::remains::BackupFacts;
 use crate::evidence::v2::StoredState;
 
@@ -122,7 +123,7 @@ fn alarm(kind: u64) -> Option<Finding> {
     };
     match kind {
         NOSPACE => Some(
-            warning("NOSPACE").help("after the recovery: `etcdplan apply -f FILE --free-space`"),
+            warning("NOSPACE").help(Hint::new("after the recovery").run(Verb::Apply.with([Flag::FreeSpace]))),
         ),
         CORRUPT => Some(
             warning("CORRUPT")

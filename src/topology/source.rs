@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::base::finding::code::is_warning;
 use crate::base::finding::{Finding, Location};
 use crate::base::text::Text;
 
@@ -38,7 +39,7 @@ impl SourceText {
         message: impl Into<Text>,
         help: &str,
     ) -> Finding {
-        let told = if code.starts_with('W') { Finding::warning } else { Finding::error };
+        let told = if is_warning(code) { Finding::warning } else { Finding::error };
         let mut finding = told(code, message.into());
         finding.help.extend(Some(help).filter(|help| !help.is_empty()).map(Text::from));
         finding.at.extend(at.into_iter().map(|at| self.location(at)));

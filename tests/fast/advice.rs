@@ -113,9 +113,12 @@ fn advised() -> BTreeSet<String> {
     let sources = crate::sources(Path::new("src"));
     for (_, source) in sources.iter().filter(|(path, _)| !path.starts_with("src/topology")) {
         let source = source.split_whitespace().collect::<Vec<_>>().join(" ").replace("\\ ", "");
-        for start in [".help(", "let help = ", "HELP: &str = "] {
+        for start in [".help(", "_hint() -> Hint { ", "let help = ", "HELP: &str = "] {
             let literals = source.split(start).skip(1).filter_map(|rest| {
-                let rest = rest.trim_start().trim_start_matches("format!(").trim_start();
+                let calls = ["Hint::new(", "Hint::when(", "format!("];
+                let rest = calls.iter().fold(rest.trim_start(), |rest, call| {
+                    rest.trim_start_matches(call).trim_start()
+                });
                 let literal = rest.strip_prefix('"')?.replace("\\\"", "'");
                 literal.split('"').next().map(str::to_owned)
             });

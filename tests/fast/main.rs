@@ -43,6 +43,7 @@ mod packed;
 mod parsers;
 mod past_runs;
 mod plans;
+mod prose;
 mod raft;
 mod read_back;
 mod reboots;

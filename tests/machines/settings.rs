@@ -38,7 +38,7 @@ fn a_secret_reaches_only_the_hosts() {
     outputs
         .last()
         .unwrap()
-        .mentions(&["ssh: inspect `10.77.0.11`: after", "asked 10.77.0.11 `databases`"]);
+        .mentions(&["ssh: probe on `10.77.0.11`: after", "asked 10.77.0.11 `databases`"]);
     assert_no_changes();
     assert!(outputs.iter().all(|output| !output.all.contains(SECRET)));
 

@@ -7,6 +7,7 @@ use crate::apply::run_loop::Environment as _;
 use crate::apply::session::Session;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Finding, code};
+use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{Fault, MemberOnHost};
@@ -68,11 +69,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let member = &start.job.member;
         let mut exit = Finding::error("E0529", format!("{member} has exited after its start"));
         let help = if fault.needs_replacement() && !start.job.is_new() {
-            format!("if its data is lost, replace it: `--replace {member}`")
+            Hint::replace_if_lost(member)
         } else if !fault.repairs.is_empty() && fault.cause != Cause::Unknown {
-            "then run the same command again".to_owned()
+            Hint::new("run the same command again").next()
         } else {
-            "fix that, and run the same command again".to_owned()
+            Hint::new("fix that, and run the same command again")
         };
         explain(&mut exit, fault, &start.job);
         let mut exit = exit.help(help);

@@ -14,6 +14,7 @@ use crate::apply::session::Session;
 use crate::backend::keys::installs;
 use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint, Verb};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
@@ -122,7 +123,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             );
             return Err(finding
                 .detail(why)
-                .help("if the cluster is out of space: `etcdplan apply -f FILE --free-space`")
+                .help(
+                    Hint::when("if the cluster is out of space")
+                        .run(Verb::Apply.with([Flag::FreeSpace])),
+                )
                 .help("run the same command again"));
         }
         self.chores.installs.records.0.insert(host.clone(), install);

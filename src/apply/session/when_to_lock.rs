@@ -7,7 +7,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::apply::session::last_apply_record::Record;
 use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
@@ -98,7 +98,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let lacks_members = |seen: Observation| {
             !seen.standing().has_quorum() && seen.voters().any(|voter| !voter.health.may_run())
         };
-        if no_lock.code == "E0441" && self.etcd.look().await.is_ok_and(lacks_members) {
+        if no_lock.code == code::NO_LOCK && self.etcd.look().await.is_ok_and(lacks_members) {
             let helps = [
                 "start the members that are down: a majority brings the cluster back",
                 "if the cause has passed, run it again",

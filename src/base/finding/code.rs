@@ -103,3 +103,19 @@ pub(crate) const OVERLOADED: &str = "W0743";
 pub(crate) const NOT_A_PLAN: &str = "E0411";
 /// etcd does not accept the client certificate of an API server.
 pub(crate) const API_CERTIFICATE: &str = "W0792";
+/// A flag names a member that the file lacks.
+pub(crate) const UNKNOWN_NAME: &str = "E0210";
+/// etcd cannot grant the lock.
+pub(crate) const NO_LOCK: &str = "E0441";
+/// `--lost` names a member that still runs, or has its data.
+pub(crate) const NOT_LOST: &str = "E0483";
+/// The refusals of the recovery planner, as opposed to those of the host checks.
+pub(crate) const RECOVERY_REFUSALS: [&str; 9] =
+    ["E0478", MAY_HAVE_QUORUM, "E0481", "E0482", NOT_LOST, "E0484", "E0485", "E0486", "E0487"];
+/// The recording lacks evidence that the command would gather from a live cluster.
+pub(crate) const LACKS_EVIDENCE: [&str; 2] = ["E0380", "E0517"];
+
+/// Whether a code is a warning's. Its first letter says so, by the format of all codes.
+pub(crate) const fn is_warning(code: &str) -> bool {
+    matches!(code.as_bytes(), [b'W', ..])
+}

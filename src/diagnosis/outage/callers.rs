@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Outage, Place};
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::base::url::{Url, is_localhost};
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::diagnosis::listed;
@@ -31,14 +32,19 @@ impl Outage<'_> {
         }
         called.dedup_by_key(|place| &place.name);
         let stop = match called.first()?.seen?.0.supervisor.starter() {
-            Some(Starter::Manifest(file)) => {
-                let command = shell_words::join(["sudo", "mv", &file, "/root/old-etcd.yaml"]);
-                format!("on that host: `{command}`")
-            }
+            Some(Starter::Manifest(file)) => Hint::default().run_on_host(shell_words::join([
+                "sudo",
+                "mv",
+                &file,
+                "/root/old-etcd.yaml",
+            ])),
             Some(starter) => starter.how_to_disable(),
-            None => "on that host".to_owned(),
+            None => Hint::default().on_host(),
         };
-        let stop = stop.replace("that host", "each of its hosts");
+        let stop = Hint {
+            step: stop.step,
+            ..Hint::when("if it is the old cluster from before a recovery")
+        };
         let whereabouts = if hosts.is_empty() {
             "etcd does not log their addresses: look on the hosts of former members".to_owned()
         } else {
@@ -50,9 +56,7 @@ impl Outage<'_> {
             .details(lines)
             .detail(whereabouts)
             .detail("with a quorum of its own, that cluster takes writes that this one never gets")
-            .help(format!(
-                "if it is the old cluster from before a recovery, stop etcd for good {stop}"
-            ))
+            .help(stop.say("stop etcd for good").at("each of its hosts"))
             .help(format!(
                 "if that cluster is meant to run, remove the address of {names} from its members"
             ))

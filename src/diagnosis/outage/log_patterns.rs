@@ -74,3 +74,7 @@ pub(super) fn last_errors(log: &EtcdLog) -> impl Iterator<Item = &Text> {
 fn most_telling<'a>(newest_first: impl Iterator<Item = &'a Text>) -> Option<&'a Text> {
     newest_first.min_by_key(|message| message.as_str().starts_with("panic: "))
 }
+
+pub(super) fn is_start_without_data(message: &Text) -> bool {
+    message.as_str().contains("already been bootstrapped")
+}

@@ -2,15 +2,15 @@
 
 use super::Fault;
 use super::last_words::describe_last_exit;
-use super::log_patterns::cause_in;
+use super::log_patterns::{cause_in, is_start_without_data};
 use crate::base::finding::{Finding, code};
-use crate::base::help::Remedy;
+use crate::base::help::{Hint, Remedy};
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Mistake};
-use crate::diagnosis::process::{CLIENTS_HELP, FILES_HELP, lacks_files};
+use crate::diagnosis::process::{FILES_HELP, clients_hint, lacks_files};
 use crate::evidence::hosts::{
     DataState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles, Reach, RunState, Supervisor,
 };
@@ -67,7 +67,7 @@ impl MemberOnHost<'_> {
             "process {pid} was started by hand, outside of `{supervisor}`, and uses `{path}`"
         );
         let fault = Fault::new(Cause::RunByHand, vec![self.at_host(&evidence)])
-            .repaired_by(format!("stop the process on that host: `sudo kill {pid}`"));
+            .repaired_by(Hint::new("stop the process").run_on_host(format!("sudo kill {pid}")));
         let mut facts =
             HostFacts { process: None, supervisor_runs_other_data: false, ..self.facts.clone() };
         facts.readiness.listeners.retain(|listener| listener.pid != Some(pid));
@@ -239,7 +239,7 @@ impl MemberOnHost<'_> {
         if let Some(thaw) = thaw {
             let evidence = self.at_host("its process is suspended, as by SIGSTOP or a pause");
             let fault = Fault::new(Cause::Frozen, vec![evidence]);
-            return Some(fault.repaired_by(format!("on that host: `sudo {thaw}`")));
+            return Some(fault.repaired_by(Hint::default().run_on_host(format!("sudo {thaw}"))));
         }
         // A certificate that is not for the client URL is only a risk as long as the member answers there.
         let answers = self.job.live.iter().any(|live| live.endpoint.is_some());
@@ -268,7 +268,7 @@ impl MemberOnHost<'_> {
         let evidence =
             format!("etcd has {open} of {limit} files open, and takes no new connection");
         let fault = Fault::new(Cause::OpenFiles, vec![self.at_host(&evidence)]);
-        lacks_files(open, limit).then(|| fault.repaired_by(CLIENTS_HELP).repaired_by(FILES_HELP))
+        lacks_files(open, limit).then(|| fault.repaired_by(clients_hint()).repaired_by(FILES_HELP))
     }
 
     /// The port is open, but one side speaks TLS and the other does not.
@@ -324,7 +324,9 @@ impl MemberOnHost<'_> {
             let Some(url) = url.filter(is_unheard) else { continue };
             let evidence = self.at_host(&format!("etcd does not listen on `{url}`"));
             let fault = Fault::new(Cause::Address, vec![evidence]);
-            return Some(fault.repaired_by(format!("add that URL to `{setting}` on that host")));
+            return Some(
+                fault.repaired_by(Hint::new(format!("add that URL to `{setting}`")).on_host()),
+            );
         }
         let evidence = self
             .at_host(&format!("etcd listens on `{}`, but its peers are refused there", refused?));
@@ -344,10 +346,9 @@ impl MemberOnHost<'_> {
             (RunState::Running, Some((cause @ (Cause::Certificates | Cause::Names), _))) => cause,
             (RunState::Running, _) => Cause::Unknown,
             (RunState::Stopped, _) if !log.is_fatal => Cause::Stopped,
-            // Only a start without data logs this, and the data is back, as after a mount.
+            // The data is back, as after a mount.
             (_, Some((_, line)))
-                if self.facts.data.state == DataState::Whole
-                    && line.as_str().contains("already been bootstrapped") =>
+                if self.facts.data.state == DataState::Whole && is_start_without_data(line) =>
             {
                 Cause::Stopped
             }

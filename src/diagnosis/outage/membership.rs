@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::{Health, MemberId, Role};
@@ -263,9 +264,14 @@ impl Place<'_> {
         let is_new = !clients.is_empty() && clients != member.client_urls;
         let clients = if is_new { format!(" the client URL `{clients}`,") } else { String::new() };
         let name = &self.name;
-        Some(fault.repaired_by(format!(
-            "give {name} in `members` the peer URL `{own}`,{clients} and `data: inPlace`"
-        )))
+        Some(
+            fault.repaired_by(
+                Hint::new(format!(
+                    "give {name} in `members` the peer URL `{own}`,{clients} and `data: inPlace`"
+                ))
+                .edits_file(),
+            ),
+        )
     }
 
     pub(super) fn is_unstarted(&self) -> bool {

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{Fault, Outage, Place};
 use crate::base::finding::Finding;
+use crate::base::help::{Command, Hint};
 use crate::base::json::FORMAT_VERSION;
 use crate::base::text::Text;
 use crate::cluster::member::{Health, MemberId, Name, Role};
@@ -84,7 +85,7 @@ impl Prospect {
     }
 
     /// Adds the entry of a host's member to the file, unless it has one. Returns the help for that.
-    pub(super) fn add_entry(&mut self, outage: &Outage<'_>, place: &Place<'_>) -> Option<String> {
+    pub(super) fn add_entry(&mut self, outage: &Outage<'_>, place: &Place<'_>) -> Option<Hint> {
         let drafted = place.entry(outage.file.topology);
         let member = place.member.as_ref();
         let is_its = |entry: &MemberSpec| match drafted {
@@ -102,7 +103,7 @@ impl Prospect {
     }
 
     /// Any `apply` would remove the members that the file lacks, so those that answer or have their data get an entry.
-    pub(super) fn add_entries_of_members(&mut self, outage: &Outage<'_>) -> Vec<String> {
+    pub(super) fn add_entries_of_members(&mut self, outage: &Outage<'_>) -> Vec<Hint> {
         let mut helps = Vec::new();
         for member in outage.members.iter().filter(|member| member.name.is_some()) {
             if self.topology.members.iter().any(|entry| fits(entry, member)) {
@@ -125,7 +126,7 @@ impl Prospect {
         helps
     }
 
-    fn push_entry(&mut self, mut entry: MemberSpec) -> String {
+    fn push_entry(&mut self, mut entry: MemberSpec) -> Hint {
         entry.complete(&self.topology.host, &self.topology.services());
         let address = Some(entry.address()).filter(|it| *it != entry.peer_urls.first_host());
         let address = address.map(|address| format!(", host: {{ address: {} }}", json!(address)));
@@ -138,7 +139,7 @@ impl Prospect {
         );
         let role = if entry.role == Role::Learner { ", role: learner" } else { "" };
         self.topology.members.push(entry);
-        format!("add this entry to `members`: `- {{ {fields}{role} }}`")
+        Hint::new(format!("add this entry to `members`: `- {{ {fields}{role} }}`")).edits_file()
     }
 
     /// Takes the entry of a host's member out of the file, if it has one.
@@ -149,14 +150,15 @@ impl Prospect {
     }
 
     /// `adopt` allows an even number of voters only if the cluster has one.
-    pub(super) fn allow_even_voters(&mut self, outage: &Outage<'_>) -> Option<String> {
+    pub(super) fn allow_even_voters(&mut self, outage: &Outage<'_>) -> Option<Hint> {
         let is_even = self.live.standing().voters.is_multiple_of(2);
         let allows =
             if outage.file.exists { self.topology.policy.allow_even_voters } else { is_even };
         let is_needed = !allows && self.topology.voters().count().is_multiple_of(2);
         self.topology.policy.allow_even_voters |= is_needed;
         is_needed.then(|| {
-            "allow an even number of voters in the file: `policy.allowEvenVoters: true`".to_owned()
+            Hint::new("allow an even number of voters in the file: `policy.allowEvenVoters: true`")
+                .edits_file()
         })
     }
 
@@ -174,16 +176,16 @@ impl Prospect {
         self.live.members.iter().filter(lacks_data).map(name).collect()
     }
 
-    /// Why the engine refuses the command of a help.
-    pub(super) fn obstacles(&self, help: &str) -> Vec<Finding> {
-        let mut found = self.ask(|advisor| advisor.obstacles(&help.into()));
+    /// Why the engine refuses a command.
+    pub(super) fn obstacles(&self, command: &Command) -> Vec<Finding> {
+        let mut found = self.ask(|advisor| advisor.obstacles(command));
         found.retain(|obstacle| !self.settled.contains(&obstacle.message));
         found
     }
 
     /// Adds a help to a finding, or else what stands in the way of its command.
-    pub(super) fn offer(&self, finding: &mut Finding, help: &str) {
-        self.ask(|advisor| advisor.offer(finding, help.into(), &self.settled));
+    pub(super) fn offer(&self, finding: &mut Finding, hint: Hint) {
+        self.ask(|advisor| advisor.offer(finding, hint, &self.settled));
     }
 
     fn ask<T>(&self, question: impl FnOnce(Advisor<'_>) -> T) -> T {

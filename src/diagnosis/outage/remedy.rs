@@ -7,9 +7,8 @@ use serde::Serialize;
 
 use super::prospect::Prospect;
 use super::{Fault, Outage, Place};
-use crate::base::finding::Finding;
-use crate::base::help::HOW_TO_REPORT;
-use crate::base::text::Text;
+use crate::base::finding::{Finding, code};
+use crate::base::help::{Flag, HOW_TO_REPORT, Hint};
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::listed;
@@ -62,7 +61,7 @@ pub(super) struct Remedies<'a> {
     prospect: Prospect,
     way_back: WayBack,
     /// What the file needs before any command.
-    edits: Vec<String>,
+    edits: Vec<Hint>,
 }
 
 impl<'a> Remedies<'a> {
@@ -148,12 +147,11 @@ impl<'a> Remedies<'a> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
         let mut finding = Finding::problem("W0305", first.headline(&members));
-        let beyond_host =
-            |line: Option<&Text>| Some(line?.as_str().split_once("`: ")?.1.to_owned());
-        let same = beyond_host(first.evidence.first());
         let mut also = Vec::new();
         for (other, fault) in group {
-            let is_same = same.is_some() && beyond_host(fault.evidence.first()) == same;
+            let same =
+                first.evidence.first().map(|it| it.renamed(&place.site.host, &other.site.host));
+            let is_same = same.is_some() && fault.evidence.first() == same.as_ref();
             if other.name != place.name && is_same && fault.repairs == first.repairs {
                 also.push(other.name.clone());
                 continue;
@@ -201,10 +199,8 @@ impl<'a> Remedies<'a> {
     /// The engine says whether starts are enough: it refuses those that would elect no leader, or the wrong one.
     fn find_way_back(&self) -> WayBack {
         let startable: Vec<_> = self.startable().collect();
-        let is_of_recovery =
-            |it: &Finding| it.code.starts_with("E047") || it.code.starts_with("E048");
-        let obstacles =
-            || self.prospect.obstacles(&format!("start: {}", apply("--restart", &startable)));
+        let is_of_recovery = |it: &Finding| code::RECOVERY_REFUSALS.contains(&&*it.code);
+        let obstacles = || self.prospect.obstacles(&apply(Flag::Restart, &startable));
         if !startable.is_empty() && !obstacles().iter().any(is_of_recovery) {
             return WayBack::Starts;
         }

@@ -4,7 +4,7 @@
 use super::remedy::{Faults, Remedies, Remedy};
 use super::{Fault, Incident, Outage, Place};
 use crate::base::finding::Finding;
-use crate::base::help::{ALTERNATIVE, TO_KEEP};
+use crate::base::help::{Hint, Order};
 use crate::cluster::member::Name;
 use crate::diagnosis::listed;
 use crate::evidence::hosts::Site;
@@ -65,13 +65,15 @@ impl<'a> Outage<'a> {
         let count = sides.len();
         for side in &sides {
             let Finding { details, mut help, .. } = self.way_to_keep(side, faults);
-            let order = if finding.help.is_empty() { "" } else { ALTERNATIVE };
+            let order =
+                if finding.help.is_empty() { Order::Independent } else { Order::Alternative };
             let loses_nothing = is_contained && !side.is_ours && count == 2;
             let loss =
                 if loses_nothing { "" } else { ", and lose the writes that only others have" };
             if let Some(first) = help.first_mut() {
                 let names = listed(side.names());
-                *first = format!("{order}{TO_KEEP}{names}{loss}: {}", first.as_str()).into();
+                let title = Some(format!("to keep the data of {names}{loss}"));
+                *first = Hint { order, title, ..first.hint() }.into();
             }
             finding.details.extend(details);
             finding.help.extend(help);
@@ -115,9 +117,9 @@ impl<'a> Outage<'a> {
         let mut way = Remedies::new(outage, &faults).as_one(Finding::problem("W0305", ""));
         let id =
             outage.cluster.filter(|id| self.file.topology.cluster.id.is_some_and(|it| it != *id));
-        let edit = id
-            .filter(|_| self.file.exists)
-            .map(|id| format!("set `cluster.id` in the file to `{id}`").into());
+        let edit = id.filter(|_| self.file.exists).map(|id| {
+            Hint::new(format!("set `cluster.id` in the file to `{id}`")).edits_file().into()
+        });
         let unforced = outage.places.iter().filter_map(Place::end_of_force).chain(edit);
         let unforced: Vec<_> = unforced.filter(|help| !way.help.contains(help)).collect();
         way.help.splice(0..0, unforced);

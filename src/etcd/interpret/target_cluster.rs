@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{ClusterView, answered, names};
 use crate::base::finding::{Finding, code};
-use crate::base::help::Remedy;
+use crate::base::help::{Hint, Remedy};
 use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::etcd::answers::Answers;
@@ -104,9 +104,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
         );
     }
     if lacks_leader || !(voters_may_run || is_stalled) {
-        finding = finding
-            .help("to see why they are down: `etcdplan doctor -f FILE --hosts`")
-            .help(Remedy::Recover);
+        finding = finding.help(Hint::ask_doctor("to see why they are down")).help(Remedy::Recover);
     }
     vec![finding]
 }

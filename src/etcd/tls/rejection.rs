@@ -6,6 +6,7 @@ use super::Tls;
 use crate::base::amount::{date, now, seconds};
 use crate::base::finding::{Finding, code};
 use crate::base::help::Remedy;
+use crate::base::text::Text;
 use crate::base::url::Url;
 
 impl Tls {
@@ -82,13 +83,14 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         Reason::Other(other) => other.0.downcast_ref(),
         _ => None,
     };
+    let renew = Text::from(Remedy::RenewOnMember);
     let (problem, help) = match (reason, cause) {
         (Reason::UnknownIssuer, _) => ("is signed by an unknown authority", NAME_THE_CA),
         (Reason::BadSignature, _) => ("has a signature that does not match the key", NAME_THE_CA),
         (
             Reason::ExpiredContext { .. } | Reason::NotValidYetContext { .. } | Reason::Expired,
             _,
-        ) => ("is not valid now", Remedy::RenewOnMember.into()),
+        ) => ("is not valid now", renew.as_str()),
         (Reason::NotValidForName | Reason::NotValidForNameContext { .. }, _) => (
             "is for another name",
             "use a name or address that the certificate has, or add this endpoint's host to the certificate",

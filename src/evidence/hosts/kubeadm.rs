@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
 use crate::base::finding::Finding;
-use crate::base::help::{Help, Part, Remedy, THEN};
+use crate::base::help::{Remedy, Step};
 use crate::base::text::Text;
 use crate::evidence::hosts::api_server::restart_pods;
 use crate::evidence::hosts::{HostFacts, Sites, Supervisor};
@@ -94,36 +94,33 @@ fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
             ("the API server", "kube-apiserver.yaml")
         };
         let restart = restart_pods(manifest, files);
-        steps.push(format!("{THEN}restart {pods} there, one host at a time: `{restart}`"));
+        steps.push(format!("then restart {pods} there, one host at a time: `{restart}`"));
         steps.push(if is_all {
-            format!("{THEN}give `kubectl` the renewed `/etc/kubernetes/admin.conf`")
+            "then give `kubectl` the renewed `/etc/kubernetes/admin.conf`".to_owned()
         } else {
-            format!("{THEN}check the other certificates: `sudo kubeadm certs check-expiration`")
+            "then check the other certificates: `sudo kubeadm certs check-expiration`".to_owned()
         });
     }
     steps.into_iter().map(Text::from).collect()
 }
 
 fn for_static_pod(help: &Text, manifest: &str) -> Text {
-    let mut help = Help::from(help);
-    for part in &mut help.0 {
-        let Part::Code(command) = part else { continue };
-        if let Some(pattern) = command.strip_prefix("journalctl -u etcd -g ") {
-            *command = format!("sudo sh -c \"grep -hE {pattern} /var/log/pods/*/etcd/*.log\"");
-        } else if command.starts_with("systemctl show etcd ") {
-            *command = shell_words::join(["sudo", "grep", "-A6", "resources:", manifest]);
-        }
+    let mut hint = help.hint();
+    if let Step::Inspect { manifest: pod, .. } = &mut hint.step {
+        *pod = Some(manifest.to_owned());
     }
-    help.into()
+    hint.into()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::help::{Hint, Subject};
 
     #[test]
     fn a_static_pod_has_no_journal() {
-        let help = for_static_pod(&"see: `journalctl -u etcd -g 'a|b'`".into(), "/m/etcd.yaml");
+        let hint = Hint::new("see").inspect(Subject::Log { pattern: "a|b" });
+        let help = for_static_pod(&hint.into(), "/m/etcd.yaml");
         assert_eq!(
             help.as_str(),
             "see: `sudo sh -c \"grep -hE 'a|b' /var/log/pods/*/etcd/*.log\"`"

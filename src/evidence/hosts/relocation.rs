@@ -1,7 +1,7 @@
 //! A member that runs in another directory or unit than its entry names. Only a replacement moves it there.
 
 use crate::base::finding::Finding;
-use crate::base::help::GROW_FIRST;
+use crate::base::help::{Flag, GROW_FIRST, Hint};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{DataState, Difference, LocationField, Relocation};
 
@@ -25,7 +25,8 @@ impl Relocation {
                 .detail("only a replacement moves it, and the only voter cannot be replaced")
                 .help(GROW_FIRST)
         } else {
-            finding.help(format!("to move it there, replace it: `--replace {member}`"))
+            finding
+                .help(Hint::when("to move it there").say("replace it").run(Flag::replace(member)))
         };
         finding
             .details(lines)

@@ -43,7 +43,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("BOOT", host.boot.clone().map(|boot| boot.0).unwrap_or_default()),
         ("IS_DISABLED", yes_or_no(host.is_disabled)),
         ("STARTER", starter.map(Starter::name).unwrap_or_default()),
-        ("REMEDY", starter.map(Starter::how_to_disable).unwrap_or_default()),
+        ("REMEDY", starter.map(|starter| starter.how_to_disable().render()).unwrap_or_default()),
     ];
     all.extend(host.is_guess.then(|| ("is_guess", yes_or_no(true))));
     all.extend(of_runner(host.runner.as_ref()));

@@ -22,7 +22,14 @@ impl Machines {
         let HostDriver::Ssh(ssh) = &self.driver else { return Err(failed) };
         ssh.client.recent.forget();
         let script = for_api_server(verb, server);
-        let call = Box::pin(ssh.client.start(host, &script, LIMIT, failed)).await?;
+        let call = Box::pin(ssh.client.start(
+            host,
+            &script,
+            LIMIT,
+            &format!("{verb} the API server"),
+            failed,
+        ))
+        .await?;
         Ok(call.lines().await?.pop().unwrap_or_default())
     }
 }

@@ -51,7 +51,10 @@ impl SshClient {
     ) -> Result<(), Finding> {
         self.recent.forget();
         let text = script.to_string();
-        self.start(&script.host, &text, UNLIMITED, script.failure()).await?.finish(on_line).await
+        self.start(&script.host, &text, UNLIMITED, &script.purpose, script.failure())
+            .await?
+            .finish(on_line)
+            .await
     }
 
     /// Starts a script in a subshell. It must read exactly its input, whose end it does not see.
@@ -60,9 +63,10 @@ impl SshClient {
         host: &str,
         script: &str,
         limit: Duration,
+        purpose: &str,
         failed: Finding,
     ) -> Result<Call, Finding> {
-        self.start_in_shell(host, &format!("(\n{script}\n)"), limit, failed).await
+        self.start_in_shell(host, &format!("(\n{script}\n)"), limit, purpose, failed).await
     }
 
     /// Like [`start`](Self::start), for a script whose variables and traps last as long as the connection.
@@ -71,13 +75,13 @@ impl SshClient {
         host: &str,
         script: &str,
         limit: Duration,
+        purpose: &str,
         failed: Finding,
     ) -> Result<Call, Finding> {
         let mut slot = self.slot(host).lock_owned().await;
         let host = host.to_owned();
         // The script may hold secrets, so the log only says what it is for.
-        let purpose = failed.message.as_str().trim_start_matches("cannot ");
-        let logged = Logged::begin(format!("ssh: {purpose}"));
+        let logged = Logged::begin(format!("ssh: {purpose} on `{host}`"));
         // The host may have rebooted since its last script. Every script may run twice.
         if let Some(mut shell) = slot.take()
             && shell.begin(script, BEGIN_TIMEOUT).await.is_ok()

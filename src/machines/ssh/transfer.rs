@@ -181,7 +181,9 @@ impl End<'_> {
         let (owner, listing) = (quote(&host.owner.unwrap_or_default()), self.contents.listing());
         let text = format!("BLOCK={BLOCK} OWNER={owner} LISTING={listing}\nexec 4<&0\n{script}");
         self.ssh.recent.forget();
-        self.ssh.start(self.host(), &text, STALL, cannot_copy(&self.job).help(HELP)).await
+        self.ssh
+            .start(self.host(), &text, STALL, "copy data", cannot_copy(&self.job).help(HELP))
+            .await
     }
 
     /// Runs functions that need no input, and returns their lines.

@@ -37,7 +37,8 @@ pub(super) async fn private_folder(
     let cannot = || Finding::error("E0488", format!("cannot upload a program to `{host}`"));
     let script = include_str!("../shell/upload/private_folder.sh");
     let script = format!("NEEDED_KIB={}\n{script}", (size + TOOLS_SIZE) / 1024);
-    let call = ssh.start_in_shell(host, &script, FOLDER_TIMEOUT, cannot()).await?;
+    let call =
+        ssh.start_in_shell(host, &script, FOLDER_TIMEOUT, "create a directory", cannot()).await?;
     call.lines().await?.pop().ok_or_else(cannot)
 }
 
@@ -68,7 +69,7 @@ impl Upload {
         );
         let script =
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));
-        let mut call = ssh.start(host, &script, UNLIMITED, cannot()).await?;
+        let mut call = ssh.start(host, &script, UNLIMITED, "write a file", cannot()).await?;
         let mut block = Vec::with_capacity(1 << 20);
         while file.limit() > 0 {
             block.clear();

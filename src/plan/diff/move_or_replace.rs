@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::base::help::CONTINUE_THE_MOVE;
+use crate::base::help::{CONTINUE_THE_MOVE, Flag, Hint};
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine};
 use crate::evidence::given_settings::settings_of;
@@ -75,7 +75,7 @@ pub(super) fn refuse(
         let message = format!("cannot tell whether `{new}` and `{old}` are the same machine");
         return Finding::refusal("E0205", message)
             .help(format!("if {name} stays on its machine: add `data: inPlace`, or write `{old}`"))
-            .help(format!("if it moves to another machine: `--replace {name}`"))
+            .help(Hint::when("if it moves to another machine").run(Flag::replace(name)))
             .into();
     }
     // An interrupted move looks the same, and must not become a removal.
@@ -85,7 +85,7 @@ pub(super) fn refuse(
         .detail("etcdplan did not see the data on the member's host, and has no record of an interrupted move for this command")
         .help(CONTINUE_THE_MOVE)
         .help(format!("start {name} where its data is"))
-        .help(format!("to discard the member's data, and get a new copy from the leader: `--replace {name}`"))
+        .help(Hint::when("to discard the member's data, and get a new copy from the leader").run(Flag::replace(name)))
         .into();
     }
     (wanted.protect && kind.removes()).then(|| {

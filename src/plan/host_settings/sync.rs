@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::NEW_HOST;
+use crate::base::help::{Flag, Hint, NEW_HOST};
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
@@ -184,7 +184,8 @@ impl SettingsSync {
                 Mode::Sync => self.refuse(
                     member,
                     unread.help(
-                        "change the settings manually, then restart the members: `--restart all`",
+                        Hint::new("change the settings manually, then restart the members")
+                            .run(Flag::RESTART_ALL),
                     ),
                 ),
                 Mode::Refresh | Mode::Report => self.leave(member, unread.help(WITHOUT_HOSTS)),
@@ -192,9 +193,9 @@ impl SettingsSync {
         } else if drift.from_file.is_empty() {
             self.matching.extend(facts.running().map(|_| member));
         } else if self.mode == Mode::Refresh && !may_write && !is_written {
-            let help = format!(
-                "change them with the tool that owns them, then restart the member: `--restart {name}`"
-            );
+            let help =
+                Hint::new("change them with the tool that owns them, then restart the member")
+                    .run(Flag::restart(name));
             self.leave(
                 member,
                 differs.detail("etcdplan may not write the settings on that host").help(help),

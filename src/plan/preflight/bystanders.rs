@@ -1,6 +1,7 @@
 //! What the hosts show besides the steps: drift from the file, and whatever would break a member's next start or boot.
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::{Flag, Hint};
 use crate::base::url::Urls;
 use crate::cluster::action::DataLocation;
 use crate::cluster::observation::LiveMember;
@@ -97,11 +98,12 @@ impl Reviewer<'_> {
         let (drift, mut findings) = (Drift::between(entry, &Urls::default(), facts), Vec::new());
         if !drift.from_file.is_empty() && !is_started && !self.plan.is_refused() {
             let help = match facts.process {
-                Some(_) => {
-                    "to restart the members that differ, apply the file by itself, with `policy.refresh` or `--refresh`"
-                        .to_owned()
+                Some(_) => Hint::new(
+                    "to restart the members that differ, apply the file by itself, with `policy.refresh` or `--refresh`",
+                ),
+                None => {
+                    Hint::new("start the member with the file's settings").run(Flag::restart(name))
                 }
-                None => format!("start the member with the file's settings: `--restart {name}`"),
             };
             let message = format!("the settings of {name} differ from the file");
             findings.push(

@@ -1,6 +1,7 @@
 //! What a plan does to a Kubernetes control plane on the members' hosts, and what it leaves to kubeadm.
 
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -58,14 +59,14 @@ impl Reviewer<'_> {
         let flags = ["--node-name", &entry.name, "--apiserver-advertise-address", address];
         let flags = shell_words::join(flags);
         let is_compared = entry.host.env.is_empty() || self.plan.settings_base().is_some();
-        let sync = if is_compared { "" } else { " --refresh" };
+        let sync = (!is_compared).then_some(Flag::Refresh);
         Some(
             finding
                 .help(format!("print the join command on `{}`: `{PRINT_JOIN}`", peer.host))
                 .help(format!(
                     "run that command as root on `{host}`, with these flags added: `{flags}`"
                 ))
-                .help(format!("then finish the change: `etcdplan apply -f FILE{sync}`")),
+                .help(Hint::new("finish the change").run(Verb::Apply.with(sync)).next()),
         )
     }
 

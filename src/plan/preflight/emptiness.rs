@@ -1,6 +1,7 @@
 //! A bootstrap needs proof that every host is empty. A host that does not answer does not count as empty.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Hint, Verb};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
 use crate::cluster::survey::DiskState;
@@ -102,6 +103,6 @@ fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
         format!("the host of {} is not empty: `{}`", entry.name, entry.address()),
     )
     .detail(evidence)
-    .help("to bring that cluster back: `etcdplan recover -f FILE`")
+    .help(Hint::when("to bring that cluster back").run(Verb::Recover))
     .help("if nobody needs that data: stop its etcd, and move the data out of the data directory")
 }

@@ -1,6 +1,7 @@
 //! Checks a move with data. The new host is checked as for a new member that inherits the old host's settings.
 
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
@@ -63,7 +64,7 @@ impl Reviewer<'_> {
             return Err(refusal
                 .detail(format!("`{}` on `{from}` does not have its data", source.data.path))
                 .help("mount the member's disk, or set the path of its data: `host.dataDir`, `host.walDir`")
-                .help(format!("if its data is lost, replace it: `--replace {member}`")));
+                .help(Hint::replace_if_lost(member)));
         }
         // An upgrade has its own rules, which a move to a host with another version would bypass.
         let versions = live.version.or(source.readiness.version).zip(target.readiness.version);

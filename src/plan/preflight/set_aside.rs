@@ -1,6 +1,7 @@
 //! Compares the data that a plan renames or deletes with the data that stays.
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{Site, Sites};
@@ -31,7 +32,7 @@ pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Sites) -> Vec<Find
         Finding::warning(code::OWN_WRITES, message)
             .detail("a new member on that host does not take them over")
             .details(revision.map(|revision| format!("that data has revision {revision}")))
-            .help("to compare both sides first: `etcdplan doctor -f FILE --hosts`")
+            .help(Hint::ask_doctor("to compare both sides first"))
             .into()
     };
     hosts.0.iter().filter(is_set_aside).filter_map(warning).collect()

@@ -2,6 +2,7 @@
 //! the old cluster still serves.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::cluster::survey::ListedMember;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::recovery::roster::Roster;
@@ -46,7 +47,10 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
             flags.join(" ")
         ));
     }
-    Err(finding.help("to replace this cluster's data with the backup anyway: `--foreign-backup`"))
+    Err(finding.help(
+        Hint::when("to replace this cluster's data with the backup anyway")
+            .run(Flag::ForeignBackup),
+    ))
 }
 
 /// `Ok` has a warning. The drivers check the installed etcd.

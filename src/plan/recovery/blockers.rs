@@ -4,6 +4,7 @@
 //! help until the cluster is back, or nothing is left to recover.
 
 use crate::base::finding::{Finding, code, permit};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
@@ -47,13 +48,15 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     if let Some(member) = live.voters().find(|voter| voter.health == Health::Healthy) {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
         let help =
-            "use an ordinary plan to replace the members that are down: `etcdplan plan -f FILE`";
+            Hint::new("use an ordinary plan to replace the members that are down").run(Verb::Plan);
         let finding = Finding::refusal(code::MAY_HAVE_QUORUM, message).help(help);
         if roster.survey.backup.is_none() {
             return vec![finding];
         }
         if is_in_file(roster.topology, member) {
-            let help = "to stop the cluster, and discard everything written after the backup: `--allow-outage`";
+            let help =
+                Hint::when("to stop the cluster, and discard everything written after the backup")
+                    .run(Flag::AllowOutage);
             return Finding { help: Vec::new(), ..finding }.help(help).into();
         }
         let finding =
@@ -85,12 +88,12 @@ fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Find
         roster.members.iter().filter(lists_it).map(|entry| &*entry.name).collect();
     if !names.is_empty() {
         let names = names.join(", ");
-        return finding.help(format!("to restore a separate cluster: move the old data of {names} away, and pass `--foreign-backup`"));
+        return finding.help(Hint::new(format!("to restore a separate cluster: move the old data of {names} away, and pass `--foreign-backup`")).changes_flags());
     }
     if roster.accepts_foreign_backup {
         return finding.help("if the endpoints lead to another cluster, correct them");
     }
-    finding.help("to restore its backup as a separate cluster: `--foreign-backup`")
+    finding.help(Hint::when("to restore its backup as a separate cluster").run(Flag::ForeignBackup))
 }
 
 fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
@@ -117,7 +120,7 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
         let name = &entry.name;
         let finding = |what| {
             Finding::refusal("E0483", format!("`{name}` is not lost: {what}"))
-                .help(format!("leave out `--lost {name}`"))
+                .help(Hint::new(format!("leave out `--lost {name}`")).changes_flags())
         };
         match entry.health() {
             Health::Unknown => finding("running members are connected to it").help(
@@ -139,7 +142,7 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("`{name}` is a member, but is not in the file: it may be alive");
         Finding::refusal("E0486", message)
             .help(format!("write `{name}` into the file until the cluster is back"))
-            .help(format!("if it is gone for good: `--lost {name}`"))
+            .help(Hint::when("if it is gone for good").run(Flag::lost(name)))
     })
 }
 
@@ -154,7 +157,7 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
             "`{name}` is in the file, but not in the member list of any disk: it may be alive"
         );
         look_there(Finding::refusal("E0486", message), name)
-            .help(format!("if it never ran, or is gone for good: `--lost {name}`"))
+            .help(Hint::when("if it never ran, or is gone for good").run(Flag::lost(name)))
     })
 }
 
@@ -202,7 +205,7 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
         } else if entry.is_seen() && entry.answers() {
             return Finding::refusal("E0482", format!("`{name}` runs, and its data is elsewhere"))
                 .help("set the path of the member's data: `host.dataDir`")
-                .help("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`");
+                .help(Hint::new("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`").changes_flags());
         } else if entry.is_seen() {
             let finding = Finding::refusal("E0482", format!("`{name}` has no data"))
                 .help("check that its disk is mounted where the file says")
@@ -215,7 +218,7 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             let message = format!("`{name}` may be alive: its disk was not inspected");
             look_there(Finding::refusal("E0482", message), name)
         };
-        finding.help(format!("if it is gone for good: `--lost {name}`"))
+        finding.help(Hint::when("if it is gone for good").run(Flag::lost(name)))
     })
 }
 
@@ -235,13 +238,13 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("`{}` runs, but did not answer the quorum check", entry.name);
         Finding::refusal("E0482", message)
             .detail("enough voters may be running for a quorum")
-            .help("run this command on a machine that can reach the member, or name an address: `--endpoints`")
+            .help(Hint::new("run this command on a machine that can reach the member, or name an address: `--endpoints`").changes_flags())
             .help("if it hangs: stop it, and run this again")
     })
 }
 
 fn look_there(finding: Finding, name: &Name) -> Finding {
-    finding.help(format!(
+    finding.help(Hint::new(format!(
         "inspect its disk: run `etcdplan inspect DIR > {name}.json` on its host, and add `--disk {name}={name}.json`"
-    ))
+    )).changes_flags())
 }

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint};
 use crate::cluster::action::Origin;
 use crate::cluster::member::Role;
 use crate::cluster::survey::{Disk, Flaw};
@@ -28,7 +29,7 @@ pub(super) fn choose<'r>(roster: &'r Roster<'_>, in_place: bool) -> Result<Survi
                 logs.map(|entry| format!("`{}` has a log, but no intact database", entry.name)),
             )
             .help("if the disk of any member is left, bring it to a host in the file")
-            .help("give a backup: `--backup FILE`")
+            .help(Hint::new("give a backup").run(Flag::Backup("FILE".into())))
     };
     if let Some(backup) = &roster.survey.backup {
         let voters = in_file.filter(|(_, spec)| spec.role == Role::Voter);
@@ -69,5 +70,5 @@ fn nobody_has_everything(roster: &Roster<'_>) -> Finding {
     Finding::refusal("E0487", message)
         .details(details)
         .help("repair the disk that has the most complete log")
-        .help("to discard the writes that only one disk has: move its data away, and name that member with `--lost`")
+        .help(Hint::new("to discard the writes that only one disk has: move its data away, and name that member with `--lost`").changes_flags())
 }

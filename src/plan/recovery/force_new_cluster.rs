@@ -1,6 +1,7 @@
 //! `recover --in-place`: the survivor drops the other members, and the cluster keeps its id.
 
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::cluster::op::Op;
 use crate::plan::recovery::Beginning;
 use crate::plan::recovery::roster::RosterEntry;
@@ -11,7 +12,9 @@ pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beg
     let refusal = |reason: &str| {
         Finding::refusal("E0490", format!("`{}` cannot be recovered in place: {reason}", seed.name))
             .detail("it has the most complete log")
-            .help("restore a new cluster from it: leave out `--in-place`")
+            .help(
+                Hint::new("restore a new cluster from it: leave out `--in-place`").changes_flags(),
+            )
     };
     let disk = seed.data().ok_or_else(|| refusal("its data belongs to a former member"))?;
     if disk.survivor().map_err(refusal)?.peer_urls != spec.peer_urls {

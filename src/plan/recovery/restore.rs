@@ -1,6 +1,7 @@
 //! A recovery that makes a new cluster: one member restores the remaining data, and the others join it.
 
 use crate::base::finding::Finding;
+use crate::base::help::{Hint, Verb};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{ClusterId, Name, Role, first_member};
 use crate::cluster::observation::Observation;
@@ -95,7 +96,8 @@ pub(super) fn propose(
     }
     if spec.role == Role::Learner {
         let message = format!("`{}` will vote in the new cluster", seed.name);
-        let help = "to make it a learner again, when the cluster is back: `etcdplan plan -f FILE`";
+        let help =
+            Hint::when("to make it a learner again, when the cluster is back").run(Verb::Plan);
         warnings.push(Finding::warning("W0485", message).help(help));
     }
     warnings.push(warning);
@@ -144,10 +146,10 @@ fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<
             return true;
         } else if roster.hosts.unreachable.contains(name) {
             let help =
-                "after the recovery, repair that host or replace its entry in the file, then: `etcdplan plan -f FILE`";
+                Hint::new("after the recovery, repair that host or replace its entry in the file, then").run(Verb::Plan);
             warnings.push(because("its host cannot be reached").help(help));
         } else if roster.hosts.awaiting_kubeadm.contains(name) {
-            let help = "after the recovery, this prints the commands for that: `etcdplan apply -f FILE`";
+            let help = Hint::new("after the recovery, this prints the commands for that").run(Verb::Apply);
             warnings.push(because("its host needs `kubeadm join`").help(help));
         } else if *role == Role::Learner && has_learner {
             let help =

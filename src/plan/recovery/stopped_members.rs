@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, permit};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
@@ -14,7 +15,9 @@ use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::{self, Means, restart};
 use crate::plan::request::Request;
 
-const RECOVER: &str = "to see how else the cluster can come back: `etcdplan recover -f FILE`";
+fn recovery_hint() -> Hint {
+    Hint::when("to see how else the cluster can come back").run(Verb::Recover)
+}
 
 /// The members named by `--restart`, if too few voters run for an ordinary restart. With `--allow-outage`, voters that may
 /// run are restarted as usual: that may be what lets them reach each other.
@@ -40,10 +43,10 @@ pub(in crate::plan) fn plan(
         let message = "without a quorum, a member is started only after its disk was read";
         let detail =
             "no disk was read: that needs the driver `ssh` or `process`, or `driver.exec.check`";
-        return Err(Finding::refusal("E0478", message).detail(detail).help(RECOVER).into());
+        return Err(Finding::refusal("E0478", message).detail(detail).help(recovery_hint()).into());
     }
     let with_way_out = |refusals: Vec<Finding>| {
-        refusals.into_iter().map(|refusal| refusal.help(RECOVER)).collect::<Vec<_>>()
+        refusals.into_iter().map(|refusal| refusal.help(recovery_hint())).collect::<Vec<_>>()
     };
     let proposal =
         recovery::propose(draft, remains, Means::Start(&asked.restart)).map_err(with_way_out)?;
@@ -83,7 +86,8 @@ fn too_few(roster: &Roster<'_>) -> Finding {
     let refusal =
         Finding::refusal("E0478", "starting these members would not bring the quorum back");
     if restart::quorum(roster, |_| true).is_some() {
-        return refusal.help("start every member that is stopped: `--restart all`");
+        return refusal
+            .help(Hint::new("start every member that is stopped").run(Flag::RESTART_ALL));
     }
     let voters = || roster.members.iter().filter(|entry| entry.votes());
     let empty = voters().filter(|entry| roster.has_forgotten(entry)).map(|entry| {

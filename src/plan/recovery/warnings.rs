@@ -1,6 +1,7 @@
 //! Warnings to read before approving a recovery: what may be lost, and which members are left out.
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::base::version::Version;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
 use crate::evidence::remains::RecoveryEvidence;
@@ -94,7 +95,11 @@ pub(super) fn v2_keys_are_lost(
 ) -> Option<Finding> {
     let finding = v2::warning("the new cluster", witnesses, Some(roster.topology))?;
     let can_keep = roster.survey.backup.is_none() && seed.startable().is_some();
-    Some(if can_keep { finding.help("to keep the v2 keys: `--in-place`") } else { finding })
+    Some(if can_keep {
+        finding.help(Hint::when("to keep the v2 keys").run(Flag::InPlace))
+    } else {
+        finding
+    })
 }
 
 /// Warns about members that have data but are not started, and says what to do about each.
@@ -108,14 +113,15 @@ pub(super) fn who_is_left_out(
         let disk = entry.data().filter(|disk| disk.state != DiskState::PutAside)?;
         let name = &entry.name;
         let because = |why| Finding::warning("W0483", format!("`{name}` is not started: {why}"));
-        let then = |flag: &str| format!("when the cluster is back: `etcdplan plan -f FILE{flag}`");
-        let replace = then(&format!(" --replace {name}"));
+        let then =
+            |flag: Option<Flag>| Hint::when("when the cluster is back").run(Verb::Plan.with(flag));
+        let replace = then(Some(Flag::replace(name)));
         let is_later = Some(disk.log.end()) > farthest;
         Some(match disk.flaw {
             Some(_) => because("its data is damaged").help(replace),
             None if entry.is_lost => because("you named it with `--lost`").help(replace),
             None if entry.startable().is_none() => {
-                because("the other members look for it at its old address").help(then(""))
+                because("the other members look for it at its old address").help(then(None))
             }
             None if lacks_only_its_name(entry) => {
                 because("`--restart` does not name it")
@@ -130,10 +136,13 @@ pub(super) fn who_is_left_out(
             .help(format!(
                 "to save those entries: run `etcdplan salvage DIR -o FILE` on the host of `{name}`"
             ))
-            .help("to recover the cluster with those entries: `etcdplan recover --backup FILE`"),
+            .help(
+                Hint::when("to recover the cluster with those entries")
+                    .run(Verb::Recover.with([Flag::Backup("FILE".into())])),
+            ),
             None if is_later => {
                 because("it could become the leader with entries that were never committed")
-                    .help(then(&format!(" --restart {name}")))
+                    .help(then(Some(Flag::restart(name))))
             }
             None => because("its outdated member list could make it leader").help(replace),
         })
@@ -161,7 +170,7 @@ pub(super) fn who_went_on_alone(roster: &Roster<'_>) -> Vec<Finding> {
         is_apart.then(|| {
             Finding::warning(code::OWN_WRITES, message)
                 .detail("it lists none of the members that the plan goes on with, as after `force-new-cluster`")
-                .help("to compare both sides first: `etcdplan doctor -f FILE --hosts`")
+                .help(Hint::ask_doctor("to compare both sides first"))
         })
     };
     roster.members.iter().filter_map(finding).collect()

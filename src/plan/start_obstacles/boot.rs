@@ -1,6 +1,7 @@
 //! Whether a member comes back as it is after a boot.
 
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::config::Key;
@@ -55,9 +56,10 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
     }
     let units = &facts.boot.disabled_units;
     (!units.is_empty()).then(|| {
-        refusal
-            .details(units.iter().map(|unit| format!("`{unit}` does not start at boot")))
-            .help(format!("on that host: `sudo systemctl enable {}`", shell_words::join(units)))
+        refusal.details(units.iter().map(|unit| format!("`{unit}` does not start at boot"))).help(
+            Hint::default()
+                .run_on_host(format!("sudo systemctl enable {}", shell_words::join(units))),
+        )
     })
 }
 

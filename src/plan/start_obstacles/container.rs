@@ -1,6 +1,7 @@
 //! What keeps etcdplan from starting or stopping a member in a container.
 
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::config::{Key, Syntax};
 use crate::evidence::hosts::{Compose, HostFacts, Recreation, Standalone, Supervisor, Unsupported};
 use crate::plan::host_settings::{data_dir, names_a_file, wal_dir};
@@ -53,9 +54,12 @@ pub(super) fn obstacle_to_stop(job: &Job, facts: &HostFacts) -> Option<Finding> 
             let engine =
                 facts.supervisor.container().filter(|container| !container.is_engine_up)?.engine;
             let refusal = refusal(job, &format!("needs `{engine}`, which is not running"));
-            return Some(refusal.help(format!(
-                "start it on that host, which may start etcd too: `sudo systemctl start {engine}`"
-            )));
+            return Some(
+                refusal.help(
+                    Hint::new(format!("start `{engine}`, which may start etcd too,"))
+                        .run_on_host(format!("sudo systemctl start {engine}")),
+                ),
+            );
         }
     };
     Some(refusal(job, problem).help(EXEC_HELP))
@@ -91,7 +95,7 @@ pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
             start.job,
             "needs a new container, which docker-compose 1 cannot make with this Docker",
         )
-        .help("install version 2 of compose on that host")
+        .help(Hint::new("install version 2 of compose").on_host())
         .into();
     }
     let help = "to keep something, add it to the compose file";

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::base::finding::{Finding, Severity};
+use crate::base::help::{Flag, Hint};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
@@ -55,7 +56,7 @@ pub(super) fn is_readable(start: &Start<'_>) -> Vec<Finding> {
     }
     start
         .refusal(format!("`{}` has {}", data.path, data.state))
-        .help(format!("if its data is lost, replace it: `--replace {}`", start.job.member))
+        .help(Hint::replace_if_lost(&start.job.member))
         .into()
 }
 
@@ -112,7 +113,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             .refusal(format!("the database of {member} was deleted from `{path}`"))
             .detail("it still serves from the open file, which is lost when its process ends")
             .help("do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out backups`")
-            .help(format!("then replace it: `--replace {member}`"))
+            .help(Hint::new("replace it").run(Flag::replace(member)).next())
             .into();
     }
     match data.state {
@@ -126,7 +127,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             start
                 .refusal(format!("{member} runs, and `{path}` does not have its data"))
                 .help("set the path of the member's data: `host.dataDir`")
-                .help(format!("if its data is lost, replace it: `--replace {member}`"))
+                .help(Hint::replace_if_lost(member))
                 .into()
         }
         state if job.is_new() => start
@@ -138,7 +139,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             .refusal(format!("{member} has lost its data, including the record of its raft votes"))
             .detail(format!("`{path}` has {state}"))
             .help("mount the member's disk, or set the path of its data: `host.dataDir`, `host.walDir`")
-            .help(format!("if its data is lost, replace it: `--replace {member}`"))
+            .help(Hint::replace_if_lost(member))
             .into(),
     }
 }
@@ -172,7 +173,7 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
     ];
     let (problems, commands): (Vec<_>, Vec<_>) = faults.into_iter().flatten().unzip();
     let closed = problems.split_first().map(|(first, others)| {
-        let help = format!("on that host: `sudo {}`", commands.join(" && sudo "));
+        let help = Hint::default().run_on_host(format!("sudo {}", commands.join(" && sudo ")));
         start.refusal(first).details(others).help(help)
     });
     let sandbox = start.facts.supervisor.sandbox();

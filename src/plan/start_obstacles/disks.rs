@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::evidence::hosts::{AtBoot, FileSystem, HostFacts, ListedMount};
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{Occasion, Start, boot};
@@ -164,8 +165,10 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
             .detail(format!("`{file}` has `{source}` for `{point}`"))
             .detail(format!("`{point}` {evidence}"));
         Some(if !is_mounted && start.facts.data.owner.is_none() {
-            finding
-                .help(format!("mount it on that host: `sudo mount {}`", shell_words::quote(point)))
+            finding.help(
+                Hint::new("mount it")
+                    .run_on_host(format!("sudo mount {}", shell_words::quote(point))),
+            )
         } else {
             finding
                 .help(format!("correct `{file}`, so that a boot mounts the disk that has the data"))

@@ -1,6 +1,7 @@
 //! Whether SELinux lets systemd run etcd, and lets etcd use its files.
 
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::evidence::hosts::{Denial, FileAccess};
 use crate::plan::start_obstacles::Start;
 
@@ -24,8 +25,12 @@ fn refusal(start: &Start<'_>, denial: &Denial) -> Finding {
         FileAccess::Write => "etcd write to",
     };
     let help = match mislabelled {
-        Some(path) => format!("on that host: `sudo restorecon -RF {}`", shell_words::quote(path)),
-        None => "give that path the label of etcd's own files: see `etcdplan explain E0512`".into(),
+        Some(path) => {
+            Hint::default().run_on_host(format!("sudo restorecon -RF {}", shell_words::quote(path)))
+        }
+        None => {
+            Hint::new("give that path the label of etcd's own files: see `etcdplan explain E0512`")
+        }
     };
     start
         .refusal(format!("SELinux does not let {action} `{path}`"))

@@ -1,6 +1,7 @@
 //! Whether the supervisor can start a member, and whether a stopped member stays down.
 
 use crate::base::finding::Finding;
+use crate::base::help::Hint;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{DataState, HostFacts, Kubelet, Starter, Supervisor, Unit};
@@ -49,7 +50,7 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
         findings.push(
             start
                 .refusal(problem)
-                .help(format!("stop the process on that host: `sudo kill {pid}`")),
+                .help(Hint::new("stop the process").run_on_host(format!("sudo kill {pid}"))),
         );
     }
     findings
@@ -58,14 +59,15 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
 fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
     let name = &unit.name;
     if unit.is_masked {
-        let help = format!("on that host: `sudo systemctl unmask {name}`");
+        let help = Hint::default().run_on_host(format!("sudo systemctl unmask {name}"));
         return Some(start.refusal(format!("`{name}` is masked")).help(help));
     }
     // A step reloads the unit, and may write the missing file.
     let is_planned = start.occasion == Occasion::AsPlanned;
     if unit.is_rejected && (start.occasion == Occasion::AsItIs || start.facts.stored.is_none()) {
         let why = start.facts.not_understood.iter().map(|it| format!("`{}`: {}", it.file, it.why));
-        let help = "correct the unit, and reload it on that host: `sudo systemctl daemon-reload`";
+        let help = Hint::new("correct the unit, and reload it")
+            .run_on_host("sudo systemctl daemon-reload");
         return Some(
             start.refusal(format!("systemd rejects a setting of `{name}`")).details(why).help(help),
         );
@@ -91,7 +93,7 @@ fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
     let down = (!kubelet.runs).then(|| {
         start
             .refusal("the kubelet is not running, so the static pod cannot start")
-            .help("start the kubelet on that host: `sudo systemctl start kubelet`")
+            .help(Hint::new("start the kubelet").run_on_host("sudo systemctl start kubelet"))
     });
     let copies = kubelet.copies.iter().map(|copy| {
         start
@@ -187,13 +189,15 @@ impl Starter {
         }
     }
 
-    pub(crate) fn how_to_disable(&self) -> String {
+    pub(crate) fn how_to_disable(&self) -> Hint {
         match self {
-            Self::Unit(unit) => format!("on that host: `sudo systemctl disable --now {unit}`"),
-            Self::Manifest(file) => format!("move `{file}` out of its folder"),
-            Self::Container(engine, name) => format!(
-                "on that host: `sudo {engine} update --restart=no {name} && sudo {engine} stop {name}`"
-            ),
+            Self::Unit(unit) => {
+                Hint::default().run_on_host(format!("sudo systemctl disable --now {unit}"))
+            }
+            Self::Manifest(file) => Hint::new(format!("move `{file}` out of its folder")),
+            Self::Container(engine, name) => Hint::default().run_on_host(format!(
+                "sudo {engine} update --restart=no {name} && sudo {engine} stop {name}"
+            )),
         }
     }
 }

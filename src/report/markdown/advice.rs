@@ -2,7 +2,8 @@
 
 use crate::base::finding::Finding;
 use crate::base::finding::code::USAGE;
-use crate::base::help::{Help, Part, Program, Remedy};
+use crate::base::help::Remedy;
+use crate::base::help::markup::{Markup, Part, Program};
 use crate::base::text::Text;
 use crate::config::Key;
 use crate::report::evidence;
@@ -35,8 +36,8 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
     evidence(finding).chain(help.map(Text::from)).collect()
 }
 
-fn for_reviewer(help: &Text) -> Help {
-    let Help(mut parts) = Help::from(&match Remedy::stored_as(help) {
+fn for_reviewer(help: &Text) -> Markup {
+    let Markup(mut parts) = Markup::from(&match Remedy::stored_as(help) {
         Some(Remedy::LookElsewhere) => {
             "if only this machine cannot reach the members: run the command elsewhere, or set `connect.endpoints`".into()
         }
@@ -58,7 +59,7 @@ fn for_reviewer(help: &Text) -> Help {
             *part = Part::Field((*field).to_owned());
         }
     }
-    Help(parts)
+    Markup(parts)
 }
 
 fn only_plans(part: &Part) -> bool {

@@ -1,6 +1,7 @@
 //! The part of a remedy that the operator does on the hosts.
 
 use super::Faults;
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::diagnosis::outage::{Fault, Place};
 use crate::evidence::hosts::Starter;
@@ -12,7 +13,7 @@ pub(super) fn by_hand(faults: &Faults<'_>) -> Vec<Text> {
     for (place, fault) in faults {
         let own = keep_down(place, fault).into_iter().chain(fault.repairs.iter().cloned());
         for help in own.chain(place.end_of_force()) {
-            let help = help.as_str().replace("on that host", &format!("on `{}`", place.site.host));
+            let help = help.hint().at(format!("`{}`", place.site.host));
             helps.extend(Some(Text::from(help)).filter(|help| !helps.contains(help)));
         }
     }
@@ -26,11 +27,11 @@ fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
     let host = &place.site.host;
     let stop = match facts.supervisor.starter() {
         Some(starter @ Starter::Manifest(_)) => {
-            format!("on that host: {}", starter.how_to_disable())
+            Hint::new(format!("on `{host}`: {}", starter.how_to_disable().render()))
         }
         Some(starter) => starter.how_to_disable(),
-        None if last.state.has_ended() => format!("keep etcd stopped on `{host}`"),
-        None => format!("stop etcd on `{host}`"),
+        None if last.state.has_ended() => Hint::new("keep etcd stopped").on_host(),
+        None => Hint::new("stop etcd").on_host(),
     };
     let suffix = match fault.cause {
         Cause::CopiedData => "copied",
@@ -46,7 +47,6 @@ fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
         let paths = shell_words::join([folder, &format!("{folder}-{suffix}")]);
         format!("sudo mv -T --backup=numbered {paths}")
     });
-    let rename =
-        format!("rename the data on that host: `{}`", renames.collect::<Vec<_>>().join(" && "));
+    let rename = Hint::new("rename the data").run_on_host(renames.collect::<Vec<_>>().join(" && "));
     [stop].into_iter().chain(fault.needs_rename.then_some(rename)).map(Text::from).collect()
 }

@@ -5,7 +5,7 @@ use std::slice;
 use super::by_hand::by_hand;
 use super::{Faults, Remedies, WayBack, can_come_back, changes};
 use crate::base::finding::Finding;
-use crate::base::help::{ALTERNATIVE, THEN};
+use crate::base::help::{Command, Flag, Hint, Members, Verb};
 use crate::base::text::Text;
 use crate::base::url::Scheme;
 use crate::diagnosis::listed;
@@ -27,9 +27,9 @@ impl Remedies<'_> {
         let once = if is_serving { "" } else { " once the quorum is back" };
         let mut later = self.with_quorum(!can_come_back(place, first));
         let is_edited =
-            finding.help.iter().any(|help| self.edits.iter().any(|it| help.as_str().ends_with(it)));
+            finding.hints().any(|hint| self.edits.iter().any(|edit| edit.words == hint.words));
         for edit in self.edits.iter().filter(|_| !is_edited) {
-            then(finding, &later, edit);
+            then(finding, &later, edit.clone());
         }
         match self.way_back {
             _ if first.runs => self.add_restart(finding, group),
@@ -40,18 +40,26 @@ impl Remedies<'_> {
                 then(
                     finding,
                     &later,
-                    &format!("start {them}{once}: {}", apply("--restart", members)),
+                    Hint::new(format!("start {them}{once}")).run(apply(Flag::Restart, members)),
                 );
             }
             _ if first.cause == Cause::OtherAddress => {
-                then(finding, &later, &format!("correct the member list{once}: {APPLY}"));
+                then(
+                    finding,
+                    &later,
+                    Hint::new(format!("correct the member list{once}")).run(Verb::Apply),
+                );
             }
             _ if place.seen.is_none() && place.is_unstarted() => {
                 finding.help.push("if that address is right, make its host reachable".into());
-                self.add_removal(finding, group, "if that address is wrong, or its host is gone, ");
+                self.add_removal(
+                    finding,
+                    group,
+                    Hint::when("if that address is wrong, or its host is gone"),
+                );
             }
             _ if self.would_join_without_tls(place) => {
-                self.add_removal(finding, group, "its peer URL lacks TLS, so ");
+                self.add_removal(finding, group, Hint::when("because its peer URL lacks TLS"));
             }
             _ if place.seen.is_none() => {
                 let command = if self.is_last_change(group) { APPLY } else { BELOW };
@@ -59,7 +67,7 @@ impl Remedies<'_> {
                 let help = format!(
                     "power the host on; if it is gone for good, put a new host into its entry in `members`, and apply the file{once} with {command}"
                 );
-                then(finding, &later, &help);
+                then(finding, &later, Hint::new(help).edits_file());
             }
             _ => {
                 self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
@@ -84,7 +92,7 @@ impl Remedies<'_> {
         step: &str,
     ) {
         if !self.is_last_change(group) {
-            return then(finding, later, &format!("{step}, with {BELOW}"));
+            return then(finding, later, Hint::new(format!("{step}, with {BELOW}")));
         }
         let mut all: Vec<_> = self.all.iter().filter(|one| changes(one)).collect();
         all.retain(|(it, _)| it.seen.is_some() && it.member.is_some() && !it.is_unstarted());
@@ -92,8 +100,7 @@ impl Remedies<'_> {
         for (place, _) in &all {
             later.add_entry(self.outage, place);
         }
-        let command = if all.is_empty() { APPLY.to_owned() } else { apply("--replace", &all) };
-        then(finding, later, &format!("{step}: {command}"));
+        then(finding, later, Hint::new(step).run(apply(Flag::Replace, &all)));
     }
 
     /// Any `apply` lets the entries join that are no members, and needs their hosts for that.
@@ -123,7 +130,7 @@ impl Remedies<'_> {
 
     /// The repair may be all that a running member needs, so a restart that is refused is no obstacle.
     fn add_restart(&self, finding: &mut Finding, group: &Faults<'_>) {
-        let restart = apply("--restart", &group.iter().collect::<Vec<_>>());
+        let restart = apply(Flag::Restart, &group.iter().collect::<Vec<_>>());
         let help = match self.way_back {
             _ if group.iter().all(|(_, it)| {
                 matches!(it.cause, Cause::Frozen | Cause::Network | Cause::Names)
@@ -131,65 +138,68 @@ impl Remedies<'_> {
             {
                 return;
             }
-            WayBack::HasQuorum => format!("restart {}, if need be: {restart}", them(group)),
-            _ => "run this command again; if nothing has changed, restart etcd on each host"
-                .to_owned(),
+            WayBack::HasQuorum => {
+                Hint::new(format!("restart {}, if need be", them(group))).run(restart)
+            }
+            _ => Hint::new(
+                "run this command again; if nothing has changed, restart etcd on each host",
+            ),
         };
-        if self.prospect.obstacles(&help).is_empty() {
-            then(finding, &self.prospect, &help);
+        if help.command().is_none_or(|restart| self.prospect.obstacles(restart).is_empty()) {
+            then(finding, &self.prospect, help);
         }
     }
 
     /// Too few members would wait for a quorum for ever, so one command starts all that can be started.
     fn add_starts(&self, finding: &mut Finding, first: &Fault) {
         let help = |members: &[_]| {
-            format!("start {}: {}", self.them(members), apply("--restart", members))
+            Hint::new(format!("start {}", self.them(members))).run(apply(Flag::Restart, members))
         };
         let (ready, unrepaired): (Vec<_>, Vec<_>) =
             self.startable().partition(|(_, it)| it.repairs.is_empty());
-        let is_started =
-            |finding: &Finding| finding.help.iter().any(|it| it.as_str().contains("--restart"));
-        if is_started(finding) {
+        let starts =
+            |command: &Command| command.flags.iter().any(|it| matches!(it, Flag::Restart(_)));
+        if finding.hints().any(|hint| hint.command().is_some_and(starts)) {
             return;
         }
-        if first.repairs.is_empty() && self.prospect.obstacles(&help(&ready)).is_empty() {
-            return then(finding, &self.prospect, &help(&ready));
+        if first.repairs.is_empty()
+            && self.prospect.obstacles(&apply(Flag::Restart, &ready)).is_empty()
+        {
+            return then(finding, &self.prospect, help(&ready));
         }
         let is_told = |one: &(&Place<'_>, Fault)| {
             by_hand(slice::from_ref(one)).iter().all(|help| finding.help.contains(help))
         };
         let waits_for = unrepaired.iter().filter(|one| !is_told(one));
         let names: Vec<_> = waits_for.map(|(place, _)| &place.name).collect();
-        let after = (!names.is_empty()).then(|| format!("after the repair of {}, ", listed(names)));
+        let after = (!names.is_empty()).then(|| format!("after the repair of {}", listed(names)));
         let all = help(&self.startable().collect::<Vec<_>>());
-        then(finding, &self.prospect, &(after.unwrap_or_default() + &all));
+        then(finding, &self.prospect, Hint { conditions: after.into_iter().collect(), ..all });
     }
 
     fn add_recovery(&self, finding: &mut Finding, first: &Fault) {
-        if finding.help.iter().any(|help| help.as_str().contains("etcdplan recover")) {
+        if finding.hints().any(|hint| hint.runs(Verb::Recover)) {
             return;
         }
-        let plain = "plan the way back: `etcdplan recover -f FILE`";
-        if self.prospect.obstacles(plain).is_empty() && first.cause != Cause::UnseenHost {
-            return then(finding, &self.prospect, plain);
+        if self.prospect.obstacles(&Verb::Recover.into()).is_empty()
+            && first.cause != Cause::UnseenHost
+        {
+            return then(
+                finding,
+                &self.prospect,
+                Hint::new("plan the way back").run(Verb::Recover),
+            );
         }
-        let lost = self.prospect.without_data();
-        let flags = shell_words::join(lost.iter().flat_map(|name| ["--lost", name]));
-        let command = format!("etcdplan recover -f FILE {flags}");
+        let command = Verb::Recover.with(self.prospect.without_data().iter().map(Flag::lost));
         let unseen = self.all.iter().filter(|(_, fault)| fault.cause == Cause::UnseenHost);
         let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
-        let help = if unseen.is_empty() {
-            "plan the way back, without the members whose data was not found".to_owned()
-        } else {
-            let (names, them) = (listed(&unseen), them(&unseen));
-            finding.help.push(format!("power the host of {names} on, if you can").into());
-            let help = format!(
-                "only if you have lost {them} for good, plan a recovery: `{}`",
-                command.trim_end()
-            );
-            return self.prospect.offer(finding, &help);
-        };
-        then(finding, &self.prospect, &format!("{help}: `{}`", command.trim_end()));
+        if unseen.is_empty() {
+            let hint = Hint::new("plan the way back, without the members whose data was not found");
+            return then(finding, &self.prospect, hint.run(command));
+        }
+        finding.help.push(format!("power the host of {} on, if you can", listed(&unseen)).into());
+        let hint = Hint::when(format!("only if you have lost {} for good", them(&unseen)));
+        self.prospect.offer(finding, hint.say("plan a recovery").run(command));
     }
 
     /// A member that was added by mistake can leave without a trace.
@@ -200,7 +210,7 @@ impl Remedies<'_> {
                 && !self.would_join_without_tls(place)
         };
         if self.way_back == WayBack::HasQuorum && group.iter().all(is_new) {
-            self.add_removal(finding, group, &format!("{ALTERNATIVE}to call the join off: "));
+            self.add_removal(finding, group, Hint::alternative("to call the join off"));
         }
     }
 
@@ -219,20 +229,34 @@ impl Remedies<'_> {
             with_writes.map(|(place, _)| place.site).max_by_key(|site| site.history()?.revision);
         let Some((site, data)) = newest.and_then(|site| Some((site, site.data()?))) else { return };
         let salvage = shell_words::join(["etcdplan", "salvage", &data.path, "-o", "kept.db"]);
-        finding.help.extend([
-            format!("{ALTERNATIVE}to keep its acknowledged writes, and lose those that only others have: run `{salvage}` on `{}`", site.host),
-            format!("{THEN}copy that file here, and plan a restore: `etcdplan recover -f FILE --backup kept.db --allow-outage`"),
-        ].map(Text::from));
+        finding.help.extend(
+            [
+                Hint::alternative(
+                    "to keep its acknowledged writes, and lose those that only others have",
+                )
+                .say(format!("run `{salvage}`"))
+                .on_host()
+                .at(format!("`{}`", site.host)),
+                Hint::new("copy that file here, and plan a restore")
+                    .run(Verb::Recover.with([Flag::Backup("kept.db".into()), Flag::AllowOutage]))
+                    .next(),
+            ]
+            .map(Text::from),
+        );
     }
 
     /// `lead` begins the first of its helps. A host that was meant instead joins in the same plan.
-    fn add_removal(&self, finding: &mut Finding, group: &Faults<'_>, lead: &str) {
+    fn add_removal(&self, finding: &mut Finding, group: &Faults<'_>, lead: Hint) {
         let (mut later, mut steps) =
             (self.with_quorum(true), Finding { help: Vec::new(), ..finding.clone() });
         let names: Vec<_> =
             group.iter().filter_map(|(place, _)| later.remove_entry(place)).collect();
         if !names.is_empty() {
-            then(&mut steps, &later, &format!("take {} out of `members`", listed(names)));
+            then(
+                &mut steps,
+                &later,
+                Hint::new(format!("take {} out of `members`", listed(names))).edits_file(),
+            );
         }
         let meant: Vec<_> = self.outage.waiting_to_be_added().map(|(place, _)| place).collect();
         self.add_entries(&mut steps, &mut later, meant.iter().copied());
@@ -241,7 +265,10 @@ impl Remedies<'_> {
         let step = format!("remove {} from the cluster{}", them(group), joins.unwrap_or_default());
         self.add_change(&mut steps, &mut later, group, &step);
         if let Some(first) = steps.help.first_mut() {
-            *first = format!("{lead}{}", first.as_str()).into();
+            let Hint { conditions, words, step, .. } = first.hint();
+            *first =
+                Hint { conditions: [lead.conditions, conditions].concat(), words, step, ..lead }
+                    .into();
         }
         finding.details = steps.details;
         finding.help.extend(steps.help);
@@ -257,7 +284,7 @@ impl Remedies<'_> {
             places.filter_map(|place| later.add_entry(self.outage, place)).collect();
         edits.extend(later.allow_even_voters(self.outage));
         for edit in edits {
-            then(finding, later, &edit);
+            then(finding, later, edit);
         }
     }
 
@@ -285,14 +312,13 @@ impl Remedies<'_> {
 }
 
 /// Adds the next step of a remedy, through the engine.
-fn then(finding: &mut Finding, prospect: &Prospect, help: &str) {
-    let order = if finding.help.is_empty() { "" } else { THEN };
-    prospect.offer(finding, &format!("{order}{help}"));
+fn then(finding: &mut Finding, prospect: &Prospect, hint: Hint) {
+    let hint = if finding.help.is_empty() { hint } else { hint.next() };
+    prospect.offer(finding, hint);
 }
 
-pub(super) fn apply(flag: &str, faults: &[&(&Place<'_>, Fault)]) -> String {
-    let flags = faults.iter().flat_map(|(place, _)| [flag, &place.name]);
-    format!("`etcdplan apply -f FILE {}`", shell_words::join(flags))
+pub(super) fn apply(flag: fn(Members) -> Flag, faults: &[&(&Place<'_>, Fault)]) -> Command {
+    Verb::Apply.with(faults.iter().map(|(place, _)| flag(Members::named([&place.name]))))
 }
 
 const fn them<T>(members: &[T]) -> &'static str {

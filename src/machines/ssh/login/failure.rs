@@ -5,11 +5,11 @@ use crate::base::finding::Finding;
 use crate::machines::ssh::login::Destination;
 use crate::machines::ssh::shell::{Broken, SSH_FAILED};
 
-/// A known failure. `HOST` in its help stands for the arguments that lead to the host.
+/// A known failure. `login` has the arguments of ssh that lead to the host.
 struct Cause {
     signs: &'static [&'static str],
     problem: &'static str,
-    help: &'static str,
+    help: fn(login: &str) -> String,
 }
 
 /// The first match wins.
@@ -17,42 +17,58 @@ const OF_SSH: [Cause; 8] = [
     Cause {
         signs: &["Can't open user config file"],
         problem: "ssh cannot read its configuration file",
-        help: "correct `--ssh-config`, or `driver.ssh.configFile`, which is relative to the topology file",
+        help: |_| {
+            "correct `--ssh-config`, or `driver.ssh.configFile`, which is relative to the topology file".into()
+        },
     },
     Cause {
         signs: &["Offending "],
         problem: "its host key has changed",
-        help: "if the host was reinstalled, delete that line of `known_hosts`; otherwise suspect a man-in-the-middle attack",
+        help: |_| {
+            "if the host was reinstalled, delete that line of `known_hosts`; otherwise suspect a man-in-the-middle attack".into()
+        },
     },
     Cause {
         signs: &["Host key verification failed"],
         problem: "its host key is unknown",
-        help: "compare the key and accept it once: `ssh HOST`",
+        help: |login| format!("compare the key and accept it once: `ssh {login}`"),
     },
     Cause {
         signs: &["Could not resolve hostname"],
         problem: "unknown host name",
-        help: "check the name, which is `host.address` in a topology file; if it is an alias, pass the configuration that defines it: `--ssh-config`, or `driver.ssh.configFile`",
+        help: |_| {
+            "check the name, which is `host.address` in a topology file; if it is an alias, pass the configuration that defines it: `--ssh-config`, or `driver.ssh.configFile`".into()
+        },
     },
     Cause {
         signs: &["Connection refused"],
         problem: "nothing listens on its ssh port",
-        help: "check whether sshd runs: `ssh -v HOST`",
+        help: |login| format!("check whether sshd runs: `ssh -v {login}`"),
     },
     Cause {
         signs: &["timed out", "No route to host"],
         problem: "it does not answer",
-        help: "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`",
+        help: |_| {
+            "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`".into()
+        },
     },
     Cause {
         signs: &["Network is unreachable"],
         problem: "this machine has no route to it",
-        help: "if it is behind a jump host, give it a `ProxyJump` in your ssh configuration, and try `ssh HOST`",
+        help: |login| {
+            format!(
+                "if it is behind a jump host, give it a `ProxyJump` in your ssh configuration, and try `ssh {login}`"
+            )
+        },
     },
     Cause {
         signs: &["Permission denied ("],
         problem: "the host accepts none of your ssh keys",
-        help: "try to log in manually: `ssh -v HOST`; if ssh prompts for input, use ssh-agent or keep a `ControlMaster` open",
+        help: |login| {
+            format!(
+                "try to log in manually: `ssh -v {login}`; if ssh prompts for input, use ssh-agent or keep a `ControlMaster` open"
+            )
+        },
     },
 ];
 
@@ -61,17 +77,20 @@ const OF_SUDO: [Cause; 3] = [
         // sudo-rs is "afraid I can't do that".
         signs: &["is not allowed to", "not in the sudoers", "may not run sudo", "I can't do that"],
         problem: "sudo does not let this user run a shell",
-        help: "allow this user to run `sh` as root in sudoers, or log in as root: `driver.ssh.user`",
+        help: |_| {
+            "allow this user to run `sh` as root in sudoers, or log in as root: `driver.ssh.user`"
+                .into()
+        },
     },
     Cause {
         signs: &["must have a tty"],
         problem: "sudo asks for a terminal",
-        help: "turn `requiretty` off for this user, or log in as root",
+        help: |_| "turn `requiretty` off for this user, or log in as root".into(),
     },
     Cause {
         signs: &["sudo: not found", "sudo: command not found"],
         problem: "sudo is not installed",
-        help: "log in as root: `driver.ssh.user`",
+        help: |_| "log in as root: `driver.ssh.user`".into(),
     },
 ];
 
@@ -162,7 +181,7 @@ impl Destination<'_> {
         let known = if status == SSH_FAILED { OF_SSH.as_slice() } else { OF_SUDO.as_slice() };
         for Cause { signs, problem, help } in known {
             if let Some(line) = line_with(&stderr, signs) {
-                return cannot_work(host, problem).detail(line).help(help.replace("HOST", &login));
+                return cannot_work(host, problem).detail(line).help(help(&login));
             }
         }
         if status == SSH_FAILED {

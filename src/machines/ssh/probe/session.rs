@@ -67,8 +67,12 @@ impl Session<'_> {
         for question in questions {
             script.extend([question, "\nprintf '\\n%s\\n' '", &mark, "'\n"]);
         }
-        let mut lines =
-            self.ssh.start(&self.host, &script, limit, self.cannot_look()).await?.lines().await?;
+        let mut lines = self
+            .ssh
+            .start(&self.host, &script, limit, "probe", self.cannot_look())
+            .await?
+            .lines()
+            .await?;
         lines.pop();
         let answers = lines.split(|line| *line == mark);
         for (question, lines) in questions.iter().zip(answers.clone()) {

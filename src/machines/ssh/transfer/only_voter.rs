@@ -72,7 +72,8 @@ impl SshDriver {
         let message = format!("cannot use the record of the move of {} on `{host}`", entry.name);
         let failed = Finding::error("E0532", message)
             .help(format!("check that root can read and write `{FOLDER}` on that host"));
-        let mut call = self.client.start(host, &script, STALL, failed).await?;
+        let mut call =
+            self.client.start(host, &script, STALL, "access the record of a move", failed).await?;
         call.write(input.as_bytes()).await?;
         Ok(call.lines().await?.join("\n"))
     }

@@ -1,0 +1,152 @@
+//! An etcdplan command that a hint offers.
+
+use std::fmt;
+
+/// A whole command, or flags to add to the command that has just failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Command {
+    pub verb: Option<Verb>,
+    pub flags: Vec<Flag>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "lowercase")]
+pub(crate) enum Verb {
+    Plan,
+    Apply,
+    Recover,
+    Doctor,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, strum::Display)]
+pub(crate) enum Flag {
+    #[strum(to_string = "--restart {0}")]
+    Restart(Members),
+    #[strum(to_string = "--replace {0}")]
+    Replace(Members),
+    #[strum(to_string = "--trust NAME")]
+    Trust,
+    #[strum(to_string = "--refresh")]
+    Refresh,
+    #[strum(to_string = "--downgrade")]
+    Downgrade,
+    #[strum(to_string = "--bootstrap")]
+    Bootstrap,
+    #[strum(to_string = "--free-space")]
+    FreeSpace,
+    #[strum(to_string = "--defragment all --if-free {percent}%")]
+    Defragment { percent: u8 },
+    #[strum(to_string = "--allow-outage")]
+    AllowOutage,
+    #[strum(to_string = "--lost {0}")]
+    Lost(Members),
+    #[strum(to_string = "--in-place")]
+    InPlace,
+    /// The path, quoted for a shell.
+    #[strum(to_string = "--backup {0}")]
+    Backup(String),
+    #[strum(to_string = "--foreign-backup")]
+    ForeignBackup,
+    #[strum(to_string = "--hosts")]
+    Hosts,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Members {
+    All,
+    Named(Vec<String>),
+    /// The operator chooses them.
+    Placeholder(&'static str),
+}
+
+impl Command {
+    pub(crate) fn with(mut self, flag: Flag) -> Self {
+        // A member is restarted or replaced, and `all` names every member.
+        self.flags.retain(|old| match (old, &flag) {
+            (Flag::Restart(_), Flag::Restart(Members::All)) => false,
+            (Flag::Restart(restarted), Flag::Replace(replaced)) => restarted != replaced,
+            _ => *old != flag,
+        });
+        self.flags.push(flag);
+        self
+    }
+
+    /// The command without the file, as in `apply --replace m3`.
+    pub(crate) fn title(&self) -> String {
+        self.after(self.verb.map(|verb| verb.to_string()))
+    }
+
+    fn after(&self, start: Option<String>) -> String {
+        start
+            .into_iter()
+            .chain(self.flags.iter().map(Flag::to_string))
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+}
+
+impl Verb {
+    pub(crate) fn with(self, flags: impl IntoIterator<Item = Flag>) -> Command {
+        Command { verb: Some(self), flags: flags.into_iter().collect() }
+    }
+}
+
+impl Flag {
+    pub(crate) const RESTART_ALL: Self = Self::Restart(Members::All);
+
+    pub(crate) fn restart(member: impl fmt::Display) -> Self {
+        Self::Restart(Members::named([member]))
+    }
+
+    pub(crate) fn replace(member: impl fmt::Display) -> Self {
+        Self::Replace(Members::named([member]))
+    }
+
+    pub(crate) fn lost(member: impl fmt::Display) -> Self {
+        Self::Lost(Members::named([member]))
+    }
+
+    pub(crate) fn and(self, other: Self) -> Command {
+        Command::from(self).with(other)
+    }
+}
+
+impl Members {
+    pub(crate) const NAME: Self = Self::Placeholder("NAME");
+    pub(crate) const OTHERS: Self = Self::Placeholder("OTHERS");
+
+    pub(crate) fn named(names: impl IntoIterator<Item = impl fmt::Display>) -> Self {
+        let mut names: Vec<_> = names.into_iter().map(|name| name.to_string()).collect();
+        names.sort();
+        Self::Named(names)
+    }
+}
+
+impl From<Verb> for Command {
+    fn from(verb: Verb) -> Self {
+        verb.with([])
+    }
+}
+
+impl From<Flag> for Command {
+    fn from(flag: Flag) -> Self {
+        Self { verb: None, flags: vec![flag] }
+    }
+}
+
+/// The output formats fill in `FILE`, so that no plan id depends on how a command was typed.
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.after(self.verb.map(|verb| format!("etcdplan {verb} -f FILE"))))
+    }
+}
+
+impl fmt::Display for Members {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::All => f.write_str("all"),
+            Self::Named(names) => f.write_str(&shell_words::quote(&names.join(","))),
+            Self::Placeholder(word) => f.write_str(word),
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! One step of a remedy, and its English.
+
+use super::command::{Command, Verb};
+
+/// It reads `ORDER TITLE: CONDITIONS, WORDS: STEP`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Hint {
+    pub order: Order,
+    /// What the remedy that begins with this step achieves.
+    pub title: Option<String>,
+    pub conditions: Vec<String>,
+    pub words: Option<String>,
+    pub step: Step,
+}
+
+/// How a hint relates to the one before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Order {
+    #[default]
+    Independent,
+    Next,
+    Alternative,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// Only a person can act on the words.
+    #[default]
+    Manual,
+    Run(Command),
+    /// Run the failed command again, with the flags that the words describe.
+    ChangeFlags,
+    /// Edit the topology file.
+    Edit,
+    /// Without a `host`, the finding names it.
+    OnHost {
+        host: Option<String>,
+        command: Option<String>,
+    },
+    /// Look something up on a host. With a `manifest`, etcd runs as that static pod.
+    Inspect {
+        subject: Subject,
+        manifest: Option<String>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Log { pattern: &'static str },
+    CpuLimits,
+}
+
+impl Hint {
+    pub(crate) fn new(words: impl Into<String>) -> Self {
+        Self::default().say(words)
+    }
+
+    /// A hint for one case or purpose: "if its data is lost".
+    pub(crate) fn when(condition: impl Into<String>) -> Self {
+        Self { conditions: vec![condition.into()], ..Self::default() }
+    }
+
+    /// The first step of a second remedy.
+    pub(crate) fn alternative(title: impl Into<String>) -> Self {
+        Self { order: Order::Alternative, title: Some(title.into()), ..Self::default() }
+    }
+
+    pub(crate) fn say(self, words: impl Into<String>) -> Self {
+        Self { words: Some(words.into()), ..self }
+    }
+
+    pub(crate) fn run(self, command: impl Into<Command>) -> Self {
+        Self { step: Step::Run(command.into()), ..self }
+    }
+
+    pub(crate) fn changes_flags(self) -> Self {
+        Self { step: Step::ChangeFlags, ..self }
+    }
+
+    pub(crate) fn edits_file(self) -> Self {
+        Self { step: Step::Edit, ..self }
+    }
+
+    pub(crate) fn on_host(self) -> Self {
+        Self { step: Step::OnHost { host: None, command: None }, ..self }
+    }
+
+    pub(crate) fn run_on_host(self, command: impl Into<String>) -> Self {
+        Self { step: Step::OnHost { host: None, command: Some(command.into()) }, ..self }
+    }
+
+    pub(crate) fn inspect(self, subject: Subject) -> Self {
+        Self { step: Step::Inspect { subject, manifest: None }, ..self }
+    }
+
+    /// Names the host, if the step is on one.
+    pub(crate) fn at(mut self, name: impl Into<String>) -> Self {
+        if let Step::OnHost { host, .. } = &mut self.step {
+            *host = Some(name.into());
+        }
+        self
+    }
+
+    pub(crate) fn next(self) -> Self {
+        Self { order: Order::Next, ..self }
+    }
+
+    /// Puts `first` in this hint's place in its remedy, and makes this hint the next step.
+    pub(crate) fn preceded_by(mut self, first: Self) -> [Self; 2] {
+        [Self { order: self.order, title: self.title.take(), ..first }, self.next()]
+    }
+
+    pub(crate) const fn command(&self) -> Option<&Command> {
+        if let Step::Run(command) = &self.step { Some(command) } else { None }
+    }
+
+    pub(crate) fn runs(&self, verb: Verb) -> bool {
+        self.command().is_some_and(|command| command.verb == Some(verb))
+    }
+
+    pub(crate) fn render(&self) -> String {
+        let order = match self.order {
+            Order::Independent => "",
+            Order::Next => "then ",
+            Order::Alternative => "or, ",
+        };
+        let clauses =
+            self.conditions.iter().chain(&self.words).cloned().collect::<Vec<_>>().join(", ");
+        let sentence = match &self.step {
+            Step::Manual | Step::ChangeFlags | Step::Edit => clauses,
+            Step::Run(command) => format!("{clauses}: `{command}`"),
+            Step::OnHost { host, command } => {
+                let host = host.as_deref().unwrap_or("that host");
+                let command = command.as_ref().map(|command| format!(": `{command}`"));
+                let comma = if self.words.is_none() && !clauses.is_empty() { "," } else { "" };
+                format!("{clauses}{comma} on {host}{}", command.unwrap_or_default())
+            }
+            Step::Inspect { subject, manifest } => {
+                format!("{clauses}: {}", subject.commands(manifest.as_deref()))
+            }
+        };
+        let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
+        format!("{order}{title}{}", sentence.trim_start())
+    }
+}
+
+impl Subject {
+    fn commands(self, manifest: Option<&str>) -> String {
+        match (self, manifest.map(shell_words::quote)) {
+            (Self::Log { pattern }, None) => format!("`journalctl -u etcd -g '{pattern}'`"),
+            (Self::Log { pattern }, Some(_)) => {
+                format!("`sudo sh -c \"grep -hE '{pattern}' /var/log/pods/*/etcd/*.log\"`")
+            }
+            (Self::CpuLimits, None) => {
+                "`systemctl show etcd -p CPUQuotaPerSecUSec`, `vmstat 1 5`".to_owned()
+            }
+            (Self::CpuLimits, Some(file)) => {
+                format!("`sudo grep -A6 resources: {file}`, `vmstat 1 5`")
+            }
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! The hints that several rules give.
+
+use std::fmt::Display;
+
+use strum::{EnumIter, IntoEnumIterator as _};
+
+use super::{Flag, Hint, Verb};
+use crate::base::text::Text;
+
+/// The help for a panic, and for a fault whose cause etcdplan has not found.
+pub(crate) const HOW_TO_REPORT: &str = "to report this, run the same command with `ETCDPLAN_LOG=debug`, and send all \
+    of its output to the maintainers of etcdplan";
+
+/// The plan of a move needs each of its hosts.
+pub(crate) const CONTINUE_THE_MOVE: &str = "if a move was interrupted, and no host is lost: run that command again, with its file or its saved plan";
+
+/// The way around the outage of one or two voters.
+pub(crate) const GROW_FIRST: &str = "grow to three voters first";
+
+pub(crate) const NEW_HOST: &str =
+    "if its host is gone, replace its entry in the file with one for a new host";
+
+/// The hints that are dropped, or reworded for a different reader. Saved plans hold their text, so it must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
+pub(crate) enum Remedy {
+    FreeSpace,
+    Recover,
+    LookElsewhere,
+    NameKeyPair,
+    RenewInPlace,
+    RenewOnHost,
+    RenewOnMember,
+    RenewOwn,
+}
+
+impl Remedy {
+    pub(crate) fn stored_as(help: &Text) -> Option<Self> {
+        Self::iter().find(|remedy| Text::from(*remedy) == *help)
+    }
+}
+
+impl From<Remedy> for Text {
+    fn from(remedy: Remedy) -> Self {
+        Self::from(match remedy {
+            Remedy::FreeSpace => Hint::new("free space").run(Verb::Apply.with([Flag::FreeSpace])),
+            Remedy::Recover => Hint::when("if a majority is lost for good").run(Verb::Recover),
+            Remedy::LookElsewhere => Hint::new(
+                "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
+            ).changes_flags(),
+            Remedy::NameKeyPair => Hint::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
+            Remedy::RenewInPlace => Hint::new("renew the certificate at the same path: etcd reloads it at each TLS handshake"),
+            Remedy::RenewOnHost => Hint::new("renew the certificate; if it is new, check the clock of the host"),
+            Remedy::RenewOnMember => Hint::new("renew it on that member; if it should be valid, check this machine's clock"),
+            Remedy::RenewOwn => Hint::new("renew it"),
+        })
+    }
+}
+
+impl Hint {
+    pub(crate) fn replace_if_lost(member: impl Display) -> Self {
+        Self::when("if its data is lost").say("replace it").run(Flag::replace(member))
+    }
+
+    pub(crate) fn ask_doctor(purpose: &str) -> Self {
+        Self::when(purpose).run(Verb::Doctor.with([Flag::Hosts]))
+    }
+
+    /// An edit of `host.env`, and the restart that applies it.
+    pub(crate) fn new_settings(edit: impl Into<String>) -> Self {
+        Self::new(edit).run(Verb::Apply.with([Flag::RESTART_ALL]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Saved plans have these sentences, and would be rendered differently after a rewording.
+    #[test]
+    fn released_remedies_are_recognized() {
+        for released in [
+            "free space: `etcdplan apply -f FILE --free-space`",
+            "if a majority is lost for good: `etcdplan recover -f FILE`",
+            "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
+            "name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`",
+        ] {
+            assert!(Remedy::stored_as(&released.into()).is_some(), "{released}");
+        }
+    }
+}
