@@ -9,5 +9,5 @@ pub(crate) mod markup;
 mod stock;
 
 pub(crate) use command::{Command, Flag, Members, Verb};
-pub(crate) use hint::{Hint, Order, Step, Subject};
+pub(crate) use hint::{Check, Hint, Order, Step, Subject};
 pub(crate) use stock::{CONTINUE_THE_MOVE, GROW_FIRST, HOW_TO_REPORT, NEW_HOST, Remedy};

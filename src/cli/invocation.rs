@@ -8,7 +8,8 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
 use crate::backend::journal;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
+use crate::base::help::Check;
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 
 pub(super) struct Invocation {
@@ -38,6 +39,7 @@ impl Invocation {
         if findings.is_empty() {
             return;
         }
+        self.fit(findings);
         if let Some(file) = self.file_of_plan.get().cloned().or_else(|| self.only_file())
             && Path::new(&file).is_file()
         {
@@ -58,6 +60,24 @@ impl Invocation {
                 &format!("{flags} --hosts"),
             );
         }
+    }
+
+    /// Offers no flag that this command line would reject, and marks the remedies that nothing has planned. The hint of a
+    /// warning is for the time after the plan.
+    pub(super) fn fit(&self, findings: &mut [Finding]) {
+        for Finding { severity, help, .. } in findings {
+            for text in help {
+                let hint = text.hint().fitted(|flags| self.accepts(&flags.to_string()));
+                let is_unplanned = hint.check == Check::Pending && *severity > Severity::Warning;
+                *text = if is_unplanned { hint.unchecked() } else { hint }.into();
+            }
+        }
+    }
+
+    fn accepts(&self, flags: &str) -> bool {
+        let Some(name) = self.matches.subcommand_name() else { return false };
+        let words = shell_words::split(&format!("{} {flags}", self.command_line(&[name], &[])));
+        words.is_ok_and(|words| self.command.clone().try_get_matches_from(words).is_ok())
     }
 
     /// This `apply`, as it is repeated later. Whoever does that has confirmed nothing yet.

@@ -85,6 +85,7 @@ fn report_for(file: &Planned, format: Format, depth: Depth, console: Console) ->
     let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
     let mut report = report::of_file(file, reader, depth);
     if format == Format::Text {
+        console.invocation.fit(&mut report.findings);
         report.complete_commands(&console.invocation.connection_flags());
         console.invocation.complete(&mut report.findings);
         if let Ok(PlanView::Current(plan)) = file {

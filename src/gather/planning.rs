@@ -122,7 +122,7 @@ async fn add_checks(seen: &mut Recording, plan: &Document, hosts: &mut impl Host
 fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
     for finding in &mut silence {
         let offers_recovery = finding.withdraw(Remedy::Recover);
-        finding.help.push(hint.clone().into());
+        finding.help.push(hint.clone().unchecked().into());
         finding.help.extend(offers_recovery.then(|| Remedy::Recover.into()));
     }
     silence

@@ -1,7 +1,7 @@
 //! Plans each command that a help offers, so that nobody is advised to run one that the engine refuses.
 //!
 //! People paste a help at three in the morning, so it counts as done by etcdplan. A refused command gives way to its
-//! obstacles and their remedies. What the command would find out itself, such as the disks, is assumed to be well.
+//! obstacles and their remedies. Nothing is gathered for a hint: if evidence is missing, its command is marked as unchecked.
 
 mod assumed_disks;
 mod offer;
@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::mem;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Command, Hint, Step, Verb};
+use crate::base::help::{Check, Command, Hint, Step, Verb};
 use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
@@ -87,17 +87,26 @@ impl Advisor<'_> {
     /// Why a command is refused. Empty: it is accepted, or cannot be planned from the evidence at hand.
     pub(crate) fn obstacles(self, command: &Command) -> Vec<Finding> {
         let plan = Offer::new(command, self).and_then(|offer| self.plan(&offer));
-        plan.as_ref().map(obstacles).unwrap_or_default()
+        plan.as_ref().map(|plan| self.refusals(plan)).unwrap_or_default()
     }
 
     fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Text], depth: usize) {
-        let Some(command) = hint.command() else { return add_once(&mut finding.help, hint) };
+        let is_addition = hint.command().is_some_and(|command| command.verb.is_none());
+        let hint = hint.fitted(|flags| self.refused.is_some_and(|it| offer::accepts(it, flags)));
+        let Some(command) = hint.command().filter(|_| hint.check == Check::Pending) else {
+            return add_once(&mut finding.help, hint);
+        };
         let planned = Offer::new(command, self).and_then(|it| Some((self.plan(&it)?, it)));
-        let Some((plan, offer)) = planned else { return add_once(&mut finding.help, hint) };
+        let Some((plan, offer)) = planned else {
+            return add_once(&mut finding.help, hint.unchecked());
+        };
         let (known, new): (Vec<_>, Vec<_>) =
-            obstacles(&plan).into_iter().partition(|it| shown.contains(&it.message));
-        // The only remedy for this obstacle is to take back the `--lost` that an earlier remedy has added.
-        if depth < DEPTH && new.iter().any(|obstacle| obstacle.code == code::NOT_LOST) {
+            self.refusals(&plan).into_iter().partition(|it| shown.contains(&it.message));
+        if new.iter().any(|obstacle| obstacle.code == code::NOT_LOST) && !offer.lost.is_empty() {
+            // The condition of this hint is false. If it is the only way out, `recover` says which members are lost.
+            if depth == DEPTH && !is_addition {
+                add_once(&mut finding.help, hint.run(Verb::Recover).unchecked());
+            }
             return;
         }
         if new.is_empty() {
@@ -106,7 +115,12 @@ impl Advisor<'_> {
                 for effect in surprises(&plan, command, &offer) {
                     add_once(&mut finding.details, effect);
                 }
-                add_once(&mut finding.help, hint);
+                let is_assumed = (plan.is_recovery() && self.lacks_disks())
+                    || plan.findings.iter().any(|it| self.is_for_lack_of_evidence(it));
+                add_once(
+                    &mut finding.help,
+                    if is_assumed { hint.unchecked() } else { hint.planned() },
+                );
             }
             return;
         }
@@ -141,7 +155,7 @@ impl Advisor<'_> {
             }
         }
         if !leads_on {
-            add_once(&mut finding.help, hint.next());
+            add_once(&mut finding.help, hint.next().planned());
         }
     }
 
@@ -178,17 +192,29 @@ impl Advisor<'_> {
         let has_urls = !entries.is_empty() && entries.iter().all(|it| !it.peer_urls.is_empty());
         has_urls.then(|| make(self.topology, &seen, &offer.request))
     }
+
+    fn refusals(self, plan: &Document) -> Vec<Finding> {
+        let all = plan.findings.iter().filter(|finding| is_refusal(finding));
+        all.filter(|refusal| !self.is_for_lack_of_evidence(refusal)).cloned().collect()
+    }
+
+    fn lacks_disks(self) -> bool {
+        self.seen.evidence.hosts.is_none() && self.seen.evidence.remains.survey.disks.is_empty()
+    }
+
+    /// Whether a refusal may be gone once the command has gathered its own evidence.
+    fn is_for_lack_of_evidence(self, refusal: &Finding) -> bool {
+        let Recording { live, evidence } = self.seen;
+        let lacks_intent =
+            live.last_apply.iter().any(|last| !last.finished) && evidence.intent.is_none();
+        code::LACKS_EVIDENCE.contains(&&*refusal.code)
+            || (refusal.code == code::CANNOT_MOVE && lacks_intent)
+    }
 }
 
 /// The help of a warning is for the time after the plan.
 fn is_refusal(finding: &Finding) -> bool {
     finding.severity > Severity::Warning
-}
-
-/// A refusal that asks for a new recording is about the evidence at hand, which the command gathers itself.
-fn obstacles(plan: &Document) -> Vec<Finding> {
-    let refusals = plan.findings.iter().filter(|finding| is_refusal(finding));
-    refusals.filter(|finding| !code::LACKS_EVIDENCE.contains(&&*finding.code)).cloned().collect()
 }
 
 /// What an accepted command does that its help does not say.

@@ -105,7 +105,7 @@ pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec
         let help = Hint::when("if this is a new cluster")
             .say("create it")
             .run(Verb::Apply.with([Flag::Bootstrap]));
-        silence.help.push(help.into());
+        silence.help.push(help.unchecked().into());
     }
     why
 }

@@ -105,6 +105,8 @@ pub(crate) const NOT_A_PLAN: &str = "E0411";
 pub(crate) const API_CERTIFICATE: &str = "W0792";
 /// A flag names a member that the file lacks.
 pub(crate) const UNKNOWN_NAME: &str = "E0210";
+/// A member to be moved is down, and no record shows that a move has stopped it.
+pub(crate) const CANNOT_MOVE: &str = "E0212";
 /// etcd cannot grant the lock.
 pub(crate) const NO_LOCK: &str = "E0441";
 /// `--lost` names a member that still runs, or has its data.

@@ -60,15 +60,27 @@ pub(crate) enum Members {
 }
 
 impl Command {
+    /// Adds a flag, and drops what conflicts with it.
     pub(crate) fn with(mut self, flag: Flag) -> Self {
+        if let Some((own, needed)) = self.planner().zip(flag.planner())
+            && own != needed
+        {
+            return needed.with([flag]);
+        }
         // A member is restarted or replaced, and `all` names every member.
         self.flags.retain(|old| match (old, &flag) {
             (Flag::Restart(_), Flag::Restart(Members::All)) => false,
             (Flag::Restart(restarted), Flag::Replace(replaced)) => restarted != replaced,
+            (Flag::FreeSpace | Flag::Defragment { .. }, _) => flag == Flag::AllowOutage,
             _ => *old != flag,
         });
         self.flags.push(flag);
         self
+    }
+
+    /// `plan` or `recover`, if only one of them can plan this command.
+    pub(crate) fn planner(&self) -> Option<Verb> {
+        self.verb.map(Verb::read_only).or_else(|| self.flags.iter().find_map(Flag::planner))
     }
 
     /// The command without the file, as in `apply --replace m3`.
@@ -86,6 +98,10 @@ impl Command {
 }
 
 impl Verb {
+    pub(super) fn read_only(self) -> Self {
+        if self == Self::Apply { Self::Plan } else { self }
+    }
+
     pub(crate) fn with(self, flags: impl IntoIterator<Item = Flag>) -> Command {
         Command { verb: Some(self), flags: flags.into_iter().collect() }
     }
@@ -108,6 +124,24 @@ impl Flag {
 
     pub(crate) fn and(self, other: Self) -> Command {
         Command::from(self).with(other)
+    }
+
+    const fn planner(&self) -> Option<Verb> {
+        use Flag::{Bootstrap, Defragment, Downgrade, FreeSpace, Refresh, Replace, Restart, Trust};
+        match self {
+            Restart(_)
+            | Replace(_)
+            | Trust
+            | Refresh
+            | Downgrade
+            | Bootstrap
+            | FreeSpace
+            | Defragment { .. } => Some(Verb::Plan),
+            Self::Lost(_) | Self::InPlace | Self::Backup(_) | Self::ForeignBackup => {
+                Some(Verb::Recover)
+            }
+            Self::AllowOutage | Self::Hosts => None,
+        }
     }
 }
 

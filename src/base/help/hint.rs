@@ -11,6 +11,17 @@ pub(crate) struct Hint {
     pub conditions: Vec<String>,
     pub words: Option<String>,
     pub step: Step,
+    pub check: Check,
+}
+
+/// Whether the planner has seen the command of a hint.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Check {
+    #[default]
+    Pending,
+    Planned,
+    /// The evidence for its plan is not at hand.
+    Unchecked,
 }
 
 /// How a hint relates to the one before it.
@@ -105,6 +116,30 @@ impl Hint {
         Self { order: Order::Next, ..self }
     }
 
+    pub(crate) fn planned(self) -> Self {
+        Self { check: Check::Planned, ..self }
+    }
+
+    /// A whole command that was not planned says so, and takes the form that changes nothing.
+    pub(crate) fn unchecked(mut self) -> Self {
+        if let Step::Run(Command { verb: Some(verb), .. }) = &mut self.step
+            && *verb != Verb::Doctor
+        {
+            (*verb, self.check) = (verb.read_only(), Check::Unchecked);
+        }
+        self
+    }
+
+    /// Turns flags into a whole command, unless the command that has just run `accepts` them.
+    pub(crate) fn fitted(mut self, accepts: impl FnOnce(&Command) -> bool) -> Self {
+        if let Step::Run(command @ Command { verb: None, .. }) = &mut self.step
+            && !accepts(command)
+        {
+            command.verb = Some(command.planner().unwrap_or(Verb::Plan));
+        }
+        self
+    }
+
     /// Puts `first` in this hint's place in its remedy, and makes this hint the next step.
     pub(crate) fn preceded_by(mut self, first: Self) -> [Self; 2] {
         [Self { order: self.order, title: self.title.take(), ..first }, self.next()]
@@ -128,6 +163,9 @@ impl Hint {
             self.conditions.iter().chain(&self.words).cloned().collect::<Vec<_>>().join(", ");
         let sentence = match &self.step {
             Step::Manual | Step::ChangeFlags | Step::Edit => clauses,
+            Step::Run(command) if self.check == Check::Unchecked => {
+                format!("{clauses}: `{command}` (unchecked)")
+            }
             Step::Run(command) => format!("{clauses}: `{command}`"),
             Step::OnHost { host, command } => {
                 let host = host.as_deref().unwrap_or("that host");

@@ -69,10 +69,15 @@ fn names(members: &Members, topology: &Topology) -> Option<BTreeSet<Name>> {
     }
 }
 
-/// These flags do not go with upkeep or a reboot, so a help that has them means a command of its own.
-fn change(task: &mut Task) -> Option<&mut ChangeRequest> {
-    if !matches!(task, Task::Change(asked) if !asked.reboots) {
-        *task = Task::default();
+/// Whether these flags can be added to the command line of a request.
+pub(super) fn accepts(request: &Request, flags: &Command) -> bool {
+    match (flags.planner(), &request.task) {
+        (None, _) | (Some(Verb::Recover), Task::Recover { .. }) => true,
+        (Some(Verb::Plan), Task::Change(asked)) => !asked.reboots && !asked.continues_bootstrap,
+        _ => false,
     }
+}
+
+const fn change(task: &mut Task) -> Option<&mut ChangeRequest> {
     if let Task::Change(asked) = task { Some(asked) } else { None }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::{CONTINUE_THE_MOVE, Flag, Hint};
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Machine};
@@ -81,7 +81,7 @@ pub(super) fn refuse(
     // An interrupted move looks the same, and must not become a removal.
     if kind == ChangeKind::Move && matches!(live.health, Health::Dead | Health::Unknown) {
         let message = format!("cannot move the data of {name}: it is {}", live.health);
-        return Finding::refusal("E0212", message)
+        return Finding::refusal(code::CANNOT_MOVE, message)
         .detail("etcdplan did not see the data on the member's host, and has no record of an interrupted move for this command")
         .help(CONTINUE_THE_MOVE)
         .help(format!("start {name} where its data is"))

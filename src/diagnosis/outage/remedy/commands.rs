@@ -13,7 +13,6 @@ use crate::diagnosis::outage::prospect::Prospect;
 use crate::diagnosis::outage::{Fault, Place};
 use crate::plan::start_obstacles::Cause;
 
-const APPLY: &str = "`etcdplan apply -f FILE`";
 const BELOW: &str = "the last command below";
 
 impl Remedies<'_> {
@@ -62,12 +61,18 @@ impl Remedies<'_> {
                 self.add_removal(finding, group, Hint::when("because its peer URL lacks TLS"));
             }
             _ if place.seen.is_none() => {
-                let command = if self.is_last_change(group) { APPLY } else { BELOW };
-                finding.help.extend(self.hosts_of_joins().filter(|_| command == APPLY));
-                let help = format!(
-                    "power the host on; if it is gone for good, put a new host into its entry in `members`, and apply the file{once} with {command}"
-                );
-                then(finding, &later, Hint::new(help).edits_file());
+                let is_last = self.is_last_change(group);
+                finding.help.extend(self.hosts_of_joins().filter(|_| is_last));
+                let edit = "power the host on; if it is gone for good, put a new host into its entry in `members`";
+                let hint = if is_last {
+                    // Only the operator knows the new host.
+                    Hint::new(format!("{edit}, and apply the file{once}"))
+                        .run(Verb::Apply)
+                        .unchecked()
+                } else {
+                    Hint::new(format!("{edit}, and apply the file{once} with {BELOW}")).edits_file()
+                };
+                then(finding, &later, hint);
             }
             _ => {
                 self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
@@ -265,10 +270,9 @@ impl Remedies<'_> {
         let step = format!("remove {} from the cluster{}", them(group), joins.unwrap_or_default());
         self.add_change(&mut steps, &mut later, group, &step);
         if let Some(first) = steps.help.first_mut() {
-            let Hint { conditions, words, step, .. } = first.hint();
-            *first =
-                Hint { conditions: [lead.conditions, conditions].concat(), words, step, ..lead }
-                    .into();
+            let mut hint = first.hint();
+            hint.conditions.splice(0..0, lead.conditions);
+            *first = Hint { order: lead.order, title: lead.title, ..hint }.into();
         }
         finding.details = steps.details;
         finding.help.extend(steps.help);
