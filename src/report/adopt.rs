@@ -174,7 +174,8 @@ impl File {
         let member = unpublished.member;
         let on_host = unpublished.client_urls_on_host().filter(|_| member.client_urls.is_empty());
         let clients = self.own(on_host.as_ref().unwrap_or(&member.client_urls));
-        let peers = self.own(&member.peer_urls);
+        let corrected = unpublished.corrected_peer_urls();
+        let peers = self.own(corrected.as_ref().unwrap_or(&member.peer_urls));
         let known_name = member.name.clone().or_else(|| unpublished.name_on_host());
         let name = self.name(member.id, known_name.as_ref());
         let mut guesses = Vec::new();
@@ -183,6 +184,10 @@ impl File {
                 Some(name) => format!("its name `{name}` is invalid or already in use"),
                 None => "it has never started, so it has no name".to_owned(),
             });
+        }
+        if corrected.is_some() {
+            guesses
+                .push(format!("it was added at `{}`, which is its client port", member.peer_urls));
         }
         let mut clients = clients.to_vec();
         if clients.is_empty() {

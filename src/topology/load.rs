@@ -179,6 +179,16 @@ pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Ve
     without_locations(validated(values.clone(), findings))?.within_policy()
 }
 
+/// What would make this topology an invalid file. An even number of voters does not count.
+pub(crate) fn errors_in(topology: &Topology) -> Vec<Finding> {
+    let mut findings = Findings::without_positions(SourceText::new("", ""));
+    let mut topology = topology.clone();
+    topology.policy.allow_even_voters = true;
+    validate::parts(&topology, &SshAccess::default(), &mut findings);
+    validate::voters(&topology, &mut findings);
+    findings.list.into_iter().filter(|finding| finding.severity > Severity::Warning).collect()
+}
+
 fn without_locations(
     mut read: Result<TopologyFile, Vec<Finding>>,
 ) -> Result<TopologyFile, Vec<Finding>> {

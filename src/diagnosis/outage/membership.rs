@@ -209,6 +209,15 @@ impl Outage<'_> {
         if first.is_empty() {
             return vec![place.at_host("etcd is not set up to join yet")];
         }
+        if let Some(((own, _), member)) = place.own_urls().zip(place.member.as_ref())
+            && own.shares_host(&member.peer_urls)
+            && !own.shares_any(&member.peer_urls)
+        {
+            let added = &member.peer_urls;
+            return vec![place.at_host(&format!(
+                "its peer URL is `{own}`, but `member add` was given `{added}`"
+            ))];
+        }
         let file = |key: &Key| {
             stored.settings.get(key).map_or(&stored.place_of(key, None).file, |it| &it.file)
         };

@@ -52,8 +52,9 @@ impl<'a> Place<'a> {
         {
             let is_its_entry = |place: &&mut Self| {
                 let owner = place.site.owner().map(|owner| owner.member);
+                let is_join = listed.is_unstarted() && listed.seen.is_some() && owner.is_none();
                 place.member.is_none()
-                    && owner.is_some_and(|owner| Some(owner) == listed.site.member_id)
+                    && (is_join || owner.is_some_and(|owner| Some(owner) == listed.site.member_id))
                     && (listed.seen.is_none() || listed.site.is_same_place_as(place.site))
             };
             match places.iter_mut().find(is_its_entry) {

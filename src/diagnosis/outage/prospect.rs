@@ -16,7 +16,7 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::{Advisor, assumed_remains};
 use crate::plan::diff::pair::fits;
 use crate::plan::start_obstacles::{Cause, has_urls};
-use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology};
+use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology, errors_in};
 
 #[derive(Clone)]
 pub(super) struct Prospect {
@@ -138,7 +138,16 @@ impl Prospect {
             address.unwrap_or_default()
         );
         let role = if entry.role == Role::Learner { ", role: learner" } else { "" };
+        let (before, name, urls) =
+            (errors_in(&self.topology), entry.name.clone(), entry.peer_urls.clone());
         self.topology.members.push(entry);
+        // Only the operator knows a zone, or which of two addresses is wrong.
+        let mut errors = errors_in(&self.topology).into_iter();
+        if let Some(error) = errors.find(|it| before.iter().all(|old| old.code != it.code)) {
+            let rule = error.help.first().unwrap_or(&error.message).as_str();
+            return Hint::new(format!("add {name} at `{urls}` to `members`, and {rule}"))
+                .edits_file();
+        }
         Hint::new(format!("add this entry to `members`: `- {{ {fields}{role} }}`")).edits_file()
     }
 
@@ -277,7 +286,7 @@ fn new_entry(outage: &Outage<'_>, member: &LiveMember, place: Option<&Place<'_>>
     let name = name.filter(|name| outage.file.topology.member(name).is_none());
     MemberSpec {
         name: name.unwrap_or_else(|| format!("member-{}", member.id).into()),
-        peer_urls: member.peer_urls.clone(),
+        peer_urls: unpublished.corrected_peer_urls().unwrap_or_else(|| member.peer_urls.clone()),
         client_urls: (published.or_else(|| unpublished.client_urls_on_host()))
             .unwrap_or_else(|| [unpublished.guessed_client_url()].into_iter().collect()),
         // A learner that has never started was on its way to a vote.

@@ -50,6 +50,16 @@ impl Unpublished<'_> {
         model.on_host(self.member.peer_urls.first_host())
     }
 
+    /// A peer URL like those of its peers, if `member add` was given the client port.
+    pub(crate) fn corrected_peer_urls(self) -> Option<Urls> {
+        let added = self.member.peer_urls.first().filter(|_| self.member.name.is_none())?;
+        let guess = || [self.guessed_client_url()].into_iter().collect();
+        self.client_urls_on_host().unwrap_or_else(guess).iter().find(|url| url.is_at(added))?;
+        let models = self.peers().flat_map(|peer| &peer.peer_urls);
+        let url = models.map(|url| url.on_host(added.host())).find(|url| !url.is_at(added))?;
+        Some([url].into_iter().collect())
+    }
+
     fn peers(&self) -> impl Iterator<Item = &LiveMember> {
         self.listed.iter().filter(|peer| *peer != self.member)
     }
