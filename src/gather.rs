@@ -21,7 +21,7 @@ use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::progress::interrupted_move;
 use crate::topology::{Hook, Hooks, MemberSpec, Topology};
 
-use look::{is_no_answer, look};
+use look::{explain_silence, is_no_answer, look};
 
 /// A topology file, and the hosts that it names.
 pub(crate) struct TopologyFile<'a, H> {
@@ -39,7 +39,10 @@ pub(crate) async fn recording(
     let began = cluster.now();
     let live = match look(cluster).await {
         Ok(live) => live,
-        Err(why) => return look_during_move(wanted.map(|wanted| wanted.hosts), why).await,
+        Err(why) => {
+            let why = explain_silence(why, wanted.map(|wanted| wanted.topology), cluster).await;
+            return look_during_move(wanted.map(|wanted| wanted.hosts), why).await;
+        }
     };
     let certificates = cluster.certificates(
         &live,

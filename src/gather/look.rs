@@ -3,10 +3,14 @@
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::future::{join, join_all};
+
 use crate::backend::Etcd;
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::url::Urls;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::topology::Topology;
 
 /// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
 /// deployments tuned for slow disks.
@@ -108,4 +112,29 @@ pub(crate) fn is_no_answer(why: &[Finding]) -> bool {
 /// Each new leader begins the count of silence again, so the wait needs a limit.
 fn is_counting(cluster: &impl Etcd, began: Duration) -> bool {
     cluster.awaits_silence() && cluster.now().saturating_sub(began) < LONGEST_ELECTION
+}
+
+/// Replaces the hints for an outage if most members have an open peer port and a closed client port.
+pub(crate) async fn explain_silence(
+    mut why: Vec<Finding>,
+    file: Option<&Topology>,
+    cluster: &impl Etcd,
+) -> Vec<Finding> {
+    let Some(file) = file.filter(|_| is_no_answer(&why)) else { return why };
+    let is_open = async |urls: &Urls| {
+        join_all(urls.iter().map(|url| cluster.accepts_connections(url))).await.contains(&true)
+    };
+    let ports =
+        file.members.iter().map(|it| join(is_open(&it.peer_urls), is_open(&it.client_urls)));
+    let hidden = join_all(ports).await.iter().filter(|(peer, client)| *peer && !client).count();
+    if let Some(silence) = why.first_mut().filter(|_| hidden > file.members.len() / 2) {
+        *silence = Finding { help: Vec::new(), ..silence.clone() }
+            .detail(format!(
+                "etcd is running: {hidden} of {} peer ports are open",
+                file.members.len()
+            ))
+            .help("if the file has new `clientURLs`, name a current client URL: `--endpoints`")
+            .help("otherwise check `--listen-client-urls`, and the firewalls for the client port");
+    }
+    why
 }

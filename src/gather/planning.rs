@@ -118,12 +118,12 @@ async fn add_checks(seen: &mut Recording, plan: &Document, hosts: &mut impl Host
         hosts.checked().map(|checked| checked.sites).or(seen.evidence.hosts.take());
 }
 
-/// Adds a help to the findings that no member answers. The least destructive way comes first.
+/// Adds a help to the findings that no member answers, unless members are known to run. The least destructive way comes first.
 fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
     for finding in &mut silence {
-        let offers_recovery = finding.withdraw(Remedy::Recover);
-        finding.help.push(hint.clone().unchecked().into());
-        finding.help.extend(offers_recovery.then(|| Remedy::Recover.into()));
+        if finding.withdraw(Remedy::Recover) {
+            finding.help.extend([hint.clone().unchecked().into(), Remedy::Recover.into()]);
+        }
     }
     silence
 }

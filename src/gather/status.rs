@@ -9,7 +9,7 @@ use crate::backend::keys::{installs, last_apply};
 use crate::base::finding::Finding;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::members_differ;
-use crate::gather::look::look;
+use crate::gather::look::{explain_silence, look};
 use crate::report::Status;
 use crate::topology::Topology;
 
@@ -20,7 +20,10 @@ pub(crate) async fn examine(
     verifies: bool,
 ) -> Result<Status, Vec<Finding>> {
     let began = cluster.now();
-    let live = look(cluster).await?;
+    let live = match look(cluster).await {
+        Ok(live) => live,
+        Err(why) => return Err(explain_silence(why, file, cluster).await),
+    };
     Ok(assess(cluster, &live, cluster.now().saturating_sub(began), file, verifies).await)
 }
 

@@ -100,7 +100,9 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
 
 /// If nothing answers and the file has no ids, the cluster may not exist yet.
 pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec<Finding> {
-    let silence = why.iter_mut().find(|finding| finding.code == code::NO_ANSWER);
+    let silence = why.iter_mut().find(|finding| {
+        finding.code == code::NO_ANSWER && finding.hints().any(|hint| hint.runs(Verb::Recover))
+    });
     if let Some(silence) = silence.filter(|_| is_not_pinned(topology).is_ok()) {
         let help = Hint::when("if this is a new cluster")
             .say("create it")

@@ -63,9 +63,9 @@ impl Run<'_> {
             Some(Health::Unstarted) if was_started => Some(
                 "see etcd's log on its machine; only if it is still receiving data, run it again or raise `--step-timeout`",
             ),
-            Some(health) if was_started && !health.may_run() => {
-                Some("its etcd does not run: find the cause in its log, then run it again")
-            }
+            Some(health) if was_started && !health.may_run() => Some(
+                "no peer reaches it: find the cause in its log, or a firewall on its peer port, then run it again",
+            ),
             Some(Health::Leaderless | Health::Unknown) if was_started && !has_help => {
                 Some("its etcd does not serve: find the cause in its log, then run it again")
             }

@@ -107,6 +107,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return;
         }
         if let Some((fault, _)) = self.fault_of(&start.job).await {
+            // The hints of a timeout are guesses, which a diagnosis replaces.
+            if failure.code == code::NO_EFFECT_YET
+                && fault.is_from_facts
+                && fault.cause != Cause::Unknown
+                && !fault.repairs.is_empty()
+            {
+                failure.help = vec![Hint::new("run the same command again").next().into()];
+            }
             explain(failure, fault, &start.job);
         }
     }

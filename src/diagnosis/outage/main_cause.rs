@@ -11,6 +11,7 @@ use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Mistake};
 use crate::diagnosis::process::{FILES_HELP, clients_hint, lacks_files};
+use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{
     DataState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles, Reach, RunState, Supervisor,
 };
@@ -98,7 +99,9 @@ impl MemberOnHost<'_> {
             // An expired certificate needs no other CA.
             && !found.iter().any(|it| it.finding.help.contains(&Remedy::RenewOnHost.into()))
         {
-            finding.help = vec![FIT_THE_PEERS.into()];
+            if finding.help != [AFTER_THE_CA.into()] {
+                finding.help = vec![FIT_THE_PEERS.into()];
+            }
             found.push(Obstacle { cause: Cause::Certificates, finding });
         }
         if self.last_start.is_database_damaged {

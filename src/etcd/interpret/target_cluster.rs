@@ -94,7 +94,14 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     finding.help.dedup();
     // A member that answers rules out a recovery, unless it has itself reported that it has no leader.
     let lacks_leader = finding.withdraw(Remedy::Recover);
-    finding = finding.help("if the cluster has other addresses now, name one: `--endpoints`");
+    if is_stalled {
+        // A member has served its metrics, so neither the address nor the network is at fault.
+        finding.help.clear();
+        finding = finding
+            .help("check the disks and CPUs of the hosts, and reduce the load: `iostat -x 1 5`");
+    } else {
+        finding = finding.help("if the cluster has other addresses now, name one: `--endpoints`");
+    }
     let is_elsewhere = |url: &Url| !url.is_localhost() && !url.host().starts_with("127.");
     if !(answers.is_tunnelled || voters_may_run || is_stalled)
         && (is_silent || answers.endpoints.iter().any(is_elsewhere))

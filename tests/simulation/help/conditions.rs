@@ -33,6 +33,7 @@ const NEVER: &[&str] = &[
     "if the endpoints lead to another cluster",
     "only if it is still receiving data",
     "make every member reachable",
+    "the firewalls for the client port",
     "if the election does not end",
     "if the member belongs elsewhere",
     "correct the `host.address`",
@@ -90,7 +91,9 @@ const CONDITIONS: &[Condition] = &[
     }),
     (&["is gone for good", "are gone", "if it never ran"], |it| it.are_gone_for_good()),
     (&["if its host is gone"], |it| it.hosts().iter().all(|host| it.is_gone(*host))),
-    (&["other addresses now", "only this machine cannot reach"], |it| it.answers_elsewhere()),
+    (&["other addresses now", "has new `clientURLs`", "only this machine cannot reach"], |it| {
+        it.answers_elsewhere()
+    }),
     (&["if it does not listen at its peer URLs"], |it| it.listens_elsewhere()),
     (&["if nothing has changed", "if no member answers"], |it| it.world().leader().is_none()),
     (&[", if need be"], |it| it.members().iter().any(|member| !it.serves(member))),

@@ -11,6 +11,7 @@ use crate::base::url::Scheme;
 use crate::diagnosis::listed;
 use crate::diagnosis::outage::prospect::Prospect;
 use crate::diagnosis::outage::{Fault, Place};
+use crate::evidence::certificates::AFTER_THE_CA;
 use crate::plan::start_obstacles::Cause;
 
 const BELOW: &str = "the last command below";
@@ -139,6 +140,7 @@ impl Remedies<'_> {
         let help = match self.way_back {
             _ if group.iter().all(|(_, it)| {
                 matches!(it.cause, Cause::Frozen | Cause::Network | Cause::Names)
+                    || it.repairs.contains(&AFTER_THE_CA.into())
             }) =>
             {
                 return;
