@@ -112,7 +112,7 @@ fn figures(times: &Histogram) -> String {
 }
 
 /// `m1`, `m1 and m2`, `m1, m2 and m3`
-fn listed(names: impl IntoIterator<Item = impl ToString>) -> String {
+pub(crate) fn listed(names: impl IntoIterator<Item = impl ToString>) -> String {
     let names: Vec<_> = names.into_iter().map(|name| name.to_string()).collect();
     match names.split_last() {
         Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),

@@ -20,7 +20,7 @@ use crate::evidence::examination::{Examination, NotMeasured};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::Advisor;
 use crate::report::aligned::bare;
-use crate::report::status::check_advice;
+use crate::report::status::{by_cause, check_advice};
 use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
 use crate::report::{Depth, OUTPUT_VERSION, Status, code, counted};
 use crate::safety::{known_bugs_of, unfinished_apply};
@@ -112,7 +112,7 @@ impl Checkup {
         let as_error = |finding: &Finding| Finding { severity: Severity::Error, ..finding.clone() };
         let versions: BTreeSet<_> =
             live.members.iter().filter_map(|member| member.version).collect();
-        let mut findings: Vec<_> = status.findings.iter().map(as_error).collect();
+        let mut findings: Vec<_> = by_cause(live, &status.findings).iter().map(as_error).collect();
         let bugs_of = |version| known_bugs_of(version, live.standing().voters);
         let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
             versions.into_iter().filter_map(bugs_of).partition(needs_action);

@@ -3,14 +3,13 @@
 mod certificates;
 mod databases;
 mod document;
+mod down;
 mod fleet;
 mod hosts;
 mod metrics;
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::{Flag, Hint, Verb};
 use crate::base::text::Text;
-use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::diagnosis::outage::{HostVerdict, Incident};
 use crate::evidence::certificates::Certificates;
@@ -20,11 +19,13 @@ use crate::evidence::hosts::Sites;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::Advisor;
-use crate::report::members::{condition, state};
+use crate::report::members::state;
 use crate::report::{Cell, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
 use crate::topology::Topology;
 
+pub(super) use down::by_cause;
+use down::{down, is_down};
 pub(crate) use fleet::FileStatus;
 pub(crate) use hosts::HostStatus;
 
@@ -174,7 +175,7 @@ impl Status {
     }
 
     pub(crate) fn report(&self) -> Report {
-        let (live, findings) = (&self.live, self.findings.clone());
+        let (live, findings) = (&self.live, by_cause(&self.live, &self.findings));
         let cluster = &self.name.clone().unwrap_or_else(|| live.cluster_id.to_string());
         let facts = [
             ("cluster", cluster.into()),
@@ -220,10 +221,6 @@ pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     troubles.chain(members.map(|member| down(live, member))).collect()
 }
 
-const fn is_down(member: &LiveMember) -> bool {
-    !matches!(member.health, Health::Healthy | Health::Behind)
-}
-
 /// The first line: the cluster and its most severe problems.
 pub(super) fn subject(cluster: &str, problems: &[Finding]) -> Text {
     let is_worst = |finding: &&Finding| {
@@ -250,36 +247,4 @@ fn members(live: &Observation, members: &[&LiveMember]) -> Section {
     });
     let numbers = ["etcd", "database", "behind"];
     Section::table("Members", &["member", "client URL", "state"], &numbers, rows)
-}
-
-fn down(live: &Observation, member: &LiveMember) -> Finding {
-    let mut finding = Finding::warning("W0305", format!("{member} is {}", condition(member)));
-    finding.details.extend(member.reason.clone());
-    // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
-    let plan = |flag| Verb::Plan.with([flag]);
-    let mut answering = member.client_urls.iter().filter_map(|url| live.strangers.get(url));
-    if let Some(other) = answering.find(|id| id.is_other_than(live.cluster_id)) {
-        return finding
-            .detail(format!(
-                "the etcd at its address belongs to cluster {other}, and must stay down"
-            ))
-            .detail("it may have acknowledged writes that this cluster lacks")
-            .help(Hint::ask_doctor("to compare both sides first"))
-            .help("otherwise stop that etcd, and move its data away")
-            .help(Hint::new("replace the member").run(plan(Flag::replace(member))).next());
-    }
-    let why = Hint::ask_doctor("to see why");
-    if member.health.may_run() {
-        return if member.health == Health::Corrupt { finding } else { finding.help(why) };
-    }
-    if member.health == Health::Unstarted {
-        // The member has no data or name yet, so only its peer URL identifies it.
-        let address = format!("it was added with the peer URL {}", code(&member.peer_urls));
-        return finding.detail(address).help(why);
-    }
-    finding
-        .help(why)
-        .help(Hint::new("start it").run(plan(Flag::restart(member))))
-        .help(Hint::replace_if_lost(member).run(plan(Flag::replace(member))))
-        .help("if its host is gone, replace its entry in the file with one for a new host")
 }

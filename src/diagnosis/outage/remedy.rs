@@ -151,7 +151,11 @@ impl<'a> Remedies<'a> {
         for (other, fault) in group {
             let same =
                 first.evidence.first().map(|it| it.renamed(&place.site.host, &other.site.host));
-            let is_same = same.is_some() && fault.evidence.first() == same.as_ref();
+            let is_same = same.zip(fault.evidence.first()).is_some_and(|(same, own)| {
+                let renamed =
+                    same.words().map(|it| if *it == *place.name { &*other.name } else { it });
+                renamed.eq(own.words())
+            });
             if other.name != place.name && is_same && fault.repairs == first.repairs {
                 also.push(other.name.clone());
                 continue;
