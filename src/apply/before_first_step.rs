@@ -127,7 +127,13 @@ async fn check_disks_and_upload(
     let remains = hosts.inspect_disks(&plan.topology).await;
     hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
     let what = "whether the data has changed since this plan was made";
-    notices.warn(remains.unchecked(&plan.topology, what).as_slice());
+    let lost: Vec<_> = plan
+        .confirm_lost
+        .iter()
+        .filter(|name| remains.hosts.unreachable.contains(*name))
+        .cloned()
+        .collect();
+    notices.warn(remains.unchecked(&plan.topology, &lost, what).as_slice());
     check_disks(plan, remains.disks())?;
     let found = || remains.inspections.values().flatten();
     let last_index = found().map(|it| it.disk.log.last).max();

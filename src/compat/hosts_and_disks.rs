@@ -25,7 +25,7 @@ impl Machines {
     /// `None`: the directory has no data. The map is empty if the driver cannot inspect disks.
     pub async fn disks(&self, topology: &Topology) -> (BTreeMap<Name, Option<Disk>>, Vec<Finding>) {
         let inspections = self.inspect_disks(topology).await;
-        (inspections.disks(), inspections.failures)
+        (inspections.disks(), inspections.failures.into_values().collect())
     }
 }
 

@@ -18,7 +18,7 @@ pub struct DiskInspections {
     pub inspections: BTreeMap<Name, Option<Inspection>>,
     pub(crate) hosts: HostStates,
     /// Why members are missing from `inspections`.
-    pub failures: Vec<Finding>,
+    pub failures: BTreeMap<Name, Finding>,
 }
 
 /// What the hosts of the file's members show besides their disks. Only the driver `ssh` sees it.
@@ -71,15 +71,22 @@ impl DiskInspections {
         stopped.map(|(name, _)| name).chain(&self.hosts.cut_off).cloned()
     }
 
-    /// The warning that the check of `what` could not include some disks.
-    pub(crate) fn unchecked(&self, topology: &Topology, what: &str) -> Option<Finding> {
-        let unseen =
-            topology.members.iter().filter(|entry| !self.inspections.contains_key(&entry.name));
-        let unseen: Vec<_> = unseen.map(|entry| entry.name.to_string()).collect();
-        let reasons = self.failures.iter().map(|failure| {
-            let lines = [&failure.message].into_iter().chain(failure.details.first());
-            lines.map(Text::as_str).collect::<Vec<_>>().join(": ")
+    /// The warning that the check of `what` could not include some disks, besides those that are `lost`.
+    pub(crate) fn unchecked(
+        &self,
+        topology: &Topology,
+        lost: &[Name],
+        what: &str,
+    ) -> Option<Finding> {
+        let unseen = topology.members.iter().filter(|entry| {
+            !self.inspections.contains_key(&entry.name) && !lost.contains(&entry.name)
         });
+        let unseen: Vec<_> = unseen.map(|entry| entry.name.to_string()).collect();
+        let reasons =
+            self.failures.iter().filter(|(name, _)| !lost.contains(name)).map(|(_, failure)| {
+                let lines = [&failure.message].into_iter().chain(failure.details.first());
+                lines.map(Text::as_str).collect::<Vec<_>>().join(": ")
+            });
         let cannot =
             self.failures.is_empty().then_some("this driver does not read data directories");
         let message = format!("not checked on {}: {what}", unseen.join(", "));

@@ -59,7 +59,7 @@ pub async fn plan_live(
         Err(why) if matches!(request.task, Task::Destroy) && is_no_answer(&why) => {
             let disks = hosts.inspect_disks(topology).await;
             let mut seen = without_answer(cluster);
-            seen.evidence.checks.extend(disks.unchecked(topology, "whose data is there"));
+            seen.evidence.checks.extend(disks.unchecked(topology, &[], "whose data is there"));
             seen.evidence.remains.survey.disks = disks.disks();
             seen
         }

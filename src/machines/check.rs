@@ -95,7 +95,7 @@ impl Machines {
             let what = "whether all data is from the same cluster";
             let inspections = self.inspect_disks(&plan.topology).await;
             second_cluster(&inspections.disks())?;
-            findings.extend(inspections.unchecked(&plan.topology, what));
+            findings.extend(inspections.unchecked(&plan.topology, &[], what));
         }
         if plan.purpose() == Purpose::Bootstrap {
             findings.extend(emptiness::of_disks(plan, &self.inspect_disks(&plan.topology).await));
@@ -153,7 +153,7 @@ impl Machines {
             );
         } else {
             let what = "whether the data has keys of the v2 API, or lists removed members";
-            findings.extend(disks.unchecked(&plan.topology, what));
+            findings.extend(disks.unchecked(&plan.topology, &[], what));
         }
         findings
     }

@@ -46,7 +46,7 @@ pub(super) fn collect(
             Ok(Inspected::NotPossible) => {}
             Ok(Inspected::Empty) => drop(all.inspections.insert(name, None)),
             Ok(Inspected::Found(disk)) => drop(all.inspections.insert(name, Some(*disk))),
-            Err(finding) => all.failures.push(finding),
+            Err(finding) => drop(all.failures.insert(name, finding)),
         }
     }
     all

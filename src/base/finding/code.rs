@@ -107,6 +107,8 @@ pub(crate) const API_CERTIFICATE: &str = "W0792";
 pub(crate) const UNKNOWN_NAME: &str = "E0210";
 /// A member to be moved is down, and no record shows that a move has stopped it.
 pub(crate) const CANNOT_MOVE: &str = "E0212";
+/// A recovery lacks the writes that only lost members had.
+pub(crate) const MAY_LOSE_WRITES: &str = "W0481";
 /// etcd cannot grant the lock.
 pub(crate) const NO_LOCK: &str = "E0441";
 /// `--lost` names a member that still runs, or has its data.

@@ -144,8 +144,8 @@ impl Prospect {
         // Only the operator knows a zone, or which of two addresses is wrong.
         let mut errors = errors_in(&self.topology).into_iter();
         if let Some(error) = errors.find(|it| before.iter().all(|old| old.code != it.code)) {
-            let rule = error.help.first().unwrap_or(&error.message).as_str();
-            return Hint::new(format!("add {name} at `{urls}` to `members`, and {rule}"))
+            let fix = error.help.first().unwrap_or(&error.message).as_str();
+            return Hint::new(format!("add {name} at `{urls}` to `members`, and {fix}"))
                 .edits_file();
         }
         Hint::new(format!("add this entry to `members`: `- {{ {fields}{role} }}`")).edits_file()

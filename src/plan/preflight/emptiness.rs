@@ -66,7 +66,7 @@ pub fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
     };
     remains
         .failures
-        .iter()
+        .values()
         .cloned()
         .chain(plan.topology.members.iter().filter_map(problem))
         .collect()

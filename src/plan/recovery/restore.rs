@@ -1,6 +1,6 @@
 //! A recovery that makes a new cluster: one member restores the remaining data, and the others join it.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Hint, Verb};
 use crate::cluster::action::Origin;
 use crate::cluster::member::{ClusterId, Name, Role, first_member};
@@ -90,7 +90,15 @@ pub(super) fn propose(
         *lacks = roll_back::warning(remains);
     }
     warnings.extend(data_was_put_aside(roster, seed));
-    warnings.extend(left_out);
+    for (name, warning) in left_out {
+        // A lost member is reported once, together with the writes that go with it.
+        let is_lost = roster.may_hide_writes().iter().any(|it| it.name == name && it.is_lost)
+            && roster.hosts.unreachable.contains(&name);
+        match warnings.iter_mut().find(|loss| is_lost && loss.code == code::MAY_LOSE_WRITES) {
+            Some(loss) => loss.help = warning.help,
+            None => warnings.push(warning),
+        }
+    }
     if !in_place {
         warnings.extend(v2_keys_are_lost(roster, seed, &remains.v2_keys));
     }
@@ -138,7 +146,7 @@ fn new_cluster(
 
 /// Drops the entries that cannot join now from the topology, since the cluster must not wait for them. Returns a
 /// warning for each.
-fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<Finding> {
+fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<(Name, Finding)> {
     let (mut warnings, mut has_learner) = (Vec::new(), false);
     topology.members.retain(|MemberSpec { name, role, .. }| {
         let because = |why| Finding::warning("W0487", format!("`{name}` does not join: {why}"));
@@ -146,15 +154,15 @@ fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<
             return true;
         } else if roster.hosts.unreachable.contains(name) {
             let help =
-                Hint::new("after the recovery, repair that host or replace its entry in the file, then").run(Verb::Plan);
-            warnings.push(because("its host cannot be reached").help(help));
+                Hint::new("after the recovery, repair each lost host or replace its entry in the file, then").run(Verb::Plan);
+            warnings.push((name.clone(), because("its host cannot be reached").help(help)));
         } else if roster.hosts.awaiting_kubeadm.contains(name) {
             let help = Hint::new("after the recovery, this prints the commands for that").run(Verb::Apply);
-            warnings.push(because("its host needs `kubeadm join`").help(help));
+            warnings.push((name.clone(), because("its host needs `kubeadm join`").help(help)));
         } else if *role == Role::Learner && has_learner {
             let help =
                 "if `--max-learners` allows it, add the learner manually: `etcdctl member add --learner`";
-            warnings.push(because("etcdplan does not add a second learner").help(help));
+            warnings.push((name.clone(), because("etcdplan does not add a second learner").help(help)));
         } else {
             has_learner |= *role == Role::Learner;
             return true;

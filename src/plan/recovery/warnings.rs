@@ -32,7 +32,7 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     let mut names: Vec<&str> = unread.iter().map(|entry| &*entry.name).collect();
     names.sort_unstable();
     let message = format!("recent writes that had reached only {} may be lost", names.join(", "));
-    let mut finding = Finding::warning("W0481", message).details(damaged);
+    let mut finding = Finding::warning(code::MAY_LOSE_WRITES, message).details(damaged);
     if roster.survey.disks().all(|disk| matches!(disk.flaw, Some(Flaw::LostLog | Flaw::LostData))) {
         finding = finding.detail("a backup may have later writes than any of these disks");
     }

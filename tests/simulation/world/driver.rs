@@ -418,7 +418,7 @@ impl HostOperations for Machines {
             match self.0.with(|state| state.world.inspect(entry.peer_urls.first_host())) {
                 Ok(found) => _ = all.inspections.insert(entry.name.clone(), found),
                 Err(failure) => {
-                    all.failures.push(failure);
+                    all.failures.insert(entry.name.clone(), failure);
                     // The hosts of these lives are read as over ssh.
                     if self.0.with(|state| state.world.was_meddled_with) {
                         all.add_unreachable(entry.name.clone());
