@@ -134,6 +134,12 @@ pub fn result_schema() -> schemars::Schema {
     schema_for!(apply::ApplyResult)
 }
 
+/// For the tests of hints and of the manual.
+#[doc(hidden)]
+pub fn parser() -> clap::Command {
+    Cli::command()
+}
+
 /// Runs async work to completion on a new runtime.
 fn block_on<T>(work: impl Future<Output = Result<T, Vec<Finding>>>) -> Result<T, Vec<Finding>> {
     let runtime = Builder::new_current_thread().enable_all().build();

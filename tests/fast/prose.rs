@@ -1,6 +1,7 @@
 //! English is for people. The code decides nothing by a hint, a message or a prefix of a code, and the few texts that it
 //! reads back from stored documents, or hashes, never change.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -87,6 +88,34 @@ fn a_search_is_recognized() {
     ] {
         assert_eq!(searches(code).len(), 1, "{code}");
     }
+}
+
+/// A command is checked wherever it is written out: in the source, or in an expected output.
+#[test]
+fn the_parser_accepts_every_printed_command() {
+    let outputs = ["tests/fast", "tests/live"].into_iter().flat_map(|it| fs::read_dir(it).unwrap());
+    let outputs = outputs
+        .map(|file| file.unwrap().path())
+        .filter(|it| it.extension().is_some_and(|end| end == "txt"));
+    let texts = outputs
+        .map(|path| fs::read_to_string(path).unwrap())
+        .chain(sources().map(|(_, code)| code));
+    let mut commands = BTreeSet::new();
+    for text in texts {
+        let lines = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+        let spans = lines.flat_map(|line| line.split("`etcdplan ").skip(1));
+        commands.extend(
+            spans.filter_map(|it| Some(it.split_once('`')?.0.split(" > ").next()?.to_owned())),
+        );
+    }
+    // One word only names a command, and a template is checked in the outputs.
+    commands.retain(|command| command.contains(' ') && !command.contains('{'));
+    assert!(commands.len() > 30, "{commands:#?}");
+    commands.retain(|command| {
+        let words = shell_words::split(&format!("etcdplan {command}")).unwrap();
+        etcdplan::cli::parser().try_get_matches_from(words).is_err_and(|why| why.use_stderr())
+    });
+    assert!(commands.is_empty(), "{commands:#?}");
 }
 
 /// Open pull requests hold change ids, so a reworded effect would refuse their merge. Add lines, but change none.

@@ -28,6 +28,7 @@ mod divergence;
 mod doctor;
 mod drills;
 mod endpoints;
+mod hints;
 mod hooks;
 mod in_place;
 mod interruptions;

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use crate::changes::Stage;
 
 /// A stage on which nothing runs yet.
-fn empty(program: &Program, members: &str) -> Stage {
+pub(crate) fn empty(program: &Program, members: &str) -> Stage {
     let mut servers = Servers::start(program, 1, None, &[]);
     servers.kill(1);
     let stage = Stage { servers, folder: TempDir::new().unwrap() };
