@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log, LogPosition};
 use crate::evidence::hosts::{DataDirectory, Owner};
@@ -229,7 +229,7 @@ impl Directories {
 
     fn has_no_log(&self) -> Finding {
         let place = self.wal.display();
-        Finding::refusal("E0486", format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
+        Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
             .help("if etcd runs with `--wal-dir`, set `host.walDir` to that directory in the topology file")
             .help(format!("if the log is lost: make an empty folder `{place}`, and run this again"))
     }

@@ -370,7 +370,7 @@ pub fn kept_apart() -> Finding {
 
 fn needs_restart(restarts: impl IntoIterator<Item = Flag>) -> Finding {
     let restart = Command { verb: None, flags: restarts.into_iter().collect() };
-    Finding::not_yet("E0481", "enough voters run, but they cannot all reach each other")
+    Finding::not_yet(code::VOTERS_APART, "enough voters run, but they cannot all reach each other")
         .help("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates")
         .help(Hint::when("if the fix needs a restart, and at least one member answers").say("use a file that changes nothing else").run(restart.with(Flag::AllowOutage)))
         .help("if no member answers: restart etcd manually on each host")

@@ -369,7 +369,7 @@ impl Disturbance {
                 .help("find the member that differs: `etcdplan status --check-data`")
                 .help(Hint::new("`etcdctl alarm disarm`, and replace that member").run(Flag::Replace(Members::NAME)).next())
                 .help(
-                    "if no member has the right data: stop all members, then `etcdplan recover --backup FILE`",
+                    Hint::when("if no member has the right data").say("stop all members, and restore a backup").run(Verb::Recover.with([Flag::Backup("FILE".into())])),
                 ),
             Self::Downgrade => Finding::refusal("E0332", "a downgrade of etcd is enabled")
                 .detail("a new member would have to be exactly one minor version lower")

@@ -9,7 +9,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::base::url::Urls;
 use crate::cluster::member::{ClusterId, MemberId, Name, Role};
@@ -250,7 +250,7 @@ pub(crate) fn same_beginning(
         return Ok(());
     }
     let message = "two clusters have the same id: one of them was started on empty disks";
-    Err(Finding::refusal("E0487", message)
+    Err(Finding::refusal(code::MIXED_DATA, message)
         .details(clusters.values().map(|disks| disks.join(", ")))
         .help("stop the members of the unwanted cluster, and move their data away"))
 }

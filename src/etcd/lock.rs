@@ -299,7 +299,7 @@ pub fn lock_machine(id: ClusterId) -> Result<UnixListener, Finding> {
 /// Always fails: the lock on this machine is an abstract socket, which only Linux has.
 #[cfg(not(target_os = "linux"))]
 pub fn lock_machine(_id: ClusterId) -> Result<UnixListener, Finding> {
-    Err(Finding::not_yet("E0441", "the lock cannot be taken")
+    Err(Finding::not_yet(code::NO_LOCK, "the lock cannot be taken")
         .detail("an alarm blocks writes to etcd, and the fallback lock needs Linux")
         .detail(
             "`--lock none` runs without a lock, if you are sure that no other apply is running",
@@ -328,7 +328,7 @@ pub(crate) fn key_unavailable(message: String) -> Finding {
             "an alarm is active, so the lock only stops other applies on this machine",
         )
     } else {
-        Finding::not_yet("E0441", "the lock cannot be taken")
+        Finding::not_yet(code::NO_LOCK, "the lock cannot be taken")
     };
     finding.detail(message).help("to apply without the lock: `--lock none`")
 }

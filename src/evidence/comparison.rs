@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint, Members};
 use crate::base::json;
 use crate::base::text::Text;
@@ -125,9 +125,8 @@ impl Comparison {
                 format!("`--trust {name}` does not name one voter whose data was compared");
             let voters = compared().map(|voter| format!("{voter} ({})", voter.id));
             let voters = voters.collect::<Vec<_>>().join(", ");
-            return Err(
-                Finding::refusal("E0210", message).help(format!("name one of these: {voters}"))
-            );
+            return Err(Finding::refusal(code::UNKNOWN_NAME, message)
+                .help(format!("name one of these: {voters}")));
         };
         let trust = Some(member.id);
         Ok(found.map(|found| Divergence { trust, ..found }))

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::amount::Size;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -162,8 +162,11 @@ impl Planner<'_> {
             all.iter().find(is_named).ok_or_else(|| {
                 let known: Vec<_> =
                     self.plan.changes.iter().map(|change| &*change.member).collect();
-                Finding::refusal("E0210", format!("`--defragment {name}` names no member"))
-                    .help(format!("name one of these: {}", known.join(", ")))
+                Finding::refusal(
+                    code::UNKNOWN_NAME,
+                    format!("`--defragment {name}` names no member"),
+                )
+                .help(format!("name one of these: {}", known.join(", ")))
             })
         };
         asked.iter().map(find).collect()
@@ -215,7 +218,7 @@ impl Planner<'_> {
             .map(|revision| others.fold(revision, u64::max));
         revision.ok_or_else(|| {
             Finding::refusal(
-                "E0380",
+                code::UNKNOWN_REVISION,
                 "the leader's revision is not known, so nothing can be compacted",
             )
             .help("record the cluster again: `etcdplan observe > live.json`")

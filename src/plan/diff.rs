@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::spelling::nearest;
 use crate::base::url::Url;
 use crate::cluster::member::{MemberId, Name, Role};
@@ -218,7 +218,8 @@ impl Requests {
                 Some(near) => format!("did you mean `{near}`?"),
                 None => format!("its members are {}", names.clone().collect::<Vec<_>>().join(", ")),
             };
-            Finding::refusal("E0210", format!("the file has no member `{name}`")).help(help)
+            Finding::refusal(code::UNKNOWN_NAME, format!("the file has no member `{name}`"))
+                .help(help)
         })
     }
 }

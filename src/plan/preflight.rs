@@ -18,7 +18,7 @@ mod side_effects;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::NEW_HOST;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::op::Op;
@@ -363,7 +363,7 @@ impl Reviewer<'_> {
         let Some(site) = self.hosts.of_job(job) else {
             let message =
                 format!("there is no information about {} on `{}`", job.member, job.place().host);
-            return Err(Finding::refusal("E0517", message)
+            return Err(Finding::refusal(code::UNRECORDED_HOST, message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`"));
         };
         site.facts().map(|facts| facts.for_job(job)).map_err(Clone::clone)

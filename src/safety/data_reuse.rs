@@ -1,6 +1,6 @@
 //! No data is used twice, forgotten, or cleared by mistake.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint};
 use crate::cluster::member::Health;
 use crate::cluster::model::Member;
@@ -56,9 +56,12 @@ pub(super) fn only_a_lost_cluster_is_restored(case: &Case<'_>) -> Option<Finding
     when(matches!(case.op, Op::PutAside { .. }) || case.op.replaces_cluster())?;
     when(!puts_removed_aside(case))?;
     let (name, voter) = case.other_voters().find(|(_, voter)| voter.health.may_run())?;
-    Finding::refusal("E0482", format!("the cluster may be alive: {name} is {}", voter.health))
-        .help(Hint::new(format!("start {name}, or confirm that it is lost")).run(Flag::lost(name)))
-        .into()
+    Finding::refusal(
+        code::MAY_BE_ALIVE,
+        format!("the cluster may be alive: {name} is {}", voter.health),
+    )
+    .help(Hint::new(format!("start {name}, or confirm that it is lost")).run(Flag::lost(name)))
+    .into()
 }
 
 /// A recovery renames and keeps the data of listed members. For a removed member, renaming replaces the wipe.

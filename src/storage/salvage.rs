@@ -20,7 +20,7 @@ use super::bbolt::BoltDatabase;
 use super::replay_point::SharedPoint;
 use super::wal::Wal;
 use super::{Directories, entries};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cluster::member::Role;
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, LogPosition};
 use crate::evidence::v2::Inspection;
@@ -62,14 +62,16 @@ pub(super) fn stopped(
 ) -> Result<(Directories, Inspection), Finding> {
     let place = data_dir.display();
     let found = Directories::find(data_dir, wal_dir)?;
-    let (directories, found) =
-        found.ok_or_else(|| Finding::refusal("E0485", format!("`{place}` has no etcd data")))?;
+    let (directories, found) = found.ok_or_else(|| {
+        Finding::refusal(code::NOTHING_TO_RESTORE, format!("`{place}` has no etcd data"))
+    })?;
     if found.disk.state == DiskState::Runs {
         return Err(Finding::refusal("E0341", format!("etcd runs on `{place}`")).help("stop it"));
     }
     if found.disk.flaw == Some(Flaw::LostData) {
         let message = format!("`{place}` has neither an intact database nor a complete log");
-        return Err(Finding::refusal("E0485", message).help("take the data of another member"));
+        return Err(Finding::refusal(code::NOTHING_TO_RESTORE, message)
+            .help("take the data of another member"));
     }
     Ok((directories, found))
 }
@@ -85,7 +87,8 @@ pub(crate) fn possible_loss(found: &Inspection) -> Option<Finding> {
             "the log ends with an incomplete record, which is harmless only if a crash has torn it"
         }
     };
-    let warning = Finding::warning("W0481", format!("writes after index {last} may be lost"));
+    let warning =
+        Finding::warning(code::MAY_LOSE_WRITES, format!("writes after index {last} may be lost"));
     Some(warning.detail(evidence).detail("another member's data or a backup may have later writes"))
 }
 

@@ -77,7 +77,7 @@ fn an_unchanged_file_for_the_same_cluster_counts() {
 fn a_file_without_ids_may_be_a_new_cluster() {
     let desk = fleet();
     let run = |command| run(desk.path(), command);
-    assert!(run("etcdplan plan -f all/dev").contains("apply -f all/dev/eu.yaml --bootstrap"));
+    assert!(run("etcdplan plan -f all/dev").contains("plan -f all/dev/eu.yaml --bootstrap"));
     assert!(run("etcdplan plan -f all/dev/eu.yaml --bootstrap").contains("1  start m1"));
     run("sed -i 's/name: dev-eu/&, id: \"000000000000001d\"/' all/dev/eu.yaml");
     let pinned = run("etcdplan plan -f all/dev");

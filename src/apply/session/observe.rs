@@ -16,7 +16,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
         if self.lacks_lock(&cluster) {
             return Err(Finding::not_yet(
-                "E0441",
+                code::NO_LOCK,
                 "the quorum is back, and the lock is not taken yet",
             )
             .into());

@@ -113,11 +113,29 @@ pub(crate) const MAY_LOSE_WRITES: &str = "W0481";
 pub(crate) const NO_LOCK: &str = "E0441";
 /// `--lost` names a member that still runs, or has its data.
 pub(crate) const NOT_LOST: &str = "E0483";
+pub(crate) const RESTART_IS_NOT_ENOUGH: &str = "E0478";
+pub(crate) const VOTERS_APART: &str = "E0481";
+pub(crate) const MAY_BE_ALIVE: &str = "E0482";
+pub(crate) const UNKNOWN_LOST_MEMBER: &str = "E0484";
+pub(crate) const NOTHING_TO_RESTORE: &str = "E0485";
+pub(crate) const FILE_DIFFERS_FROM_DISKS: &str = "E0486";
+pub(crate) const MIXED_DATA: &str = "E0487";
+pub(crate) const UNKNOWN_REVISION: &str = "E0380";
+pub(crate) const UNRECORDED_HOST: &str = "E0517";
 /// The refusals of the recovery planner, as opposed to those of the host checks.
-pub(crate) const RECOVERY_REFUSALS: [&str; 9] =
-    ["E0478", MAY_HAVE_QUORUM, "E0481", "E0482", NOT_LOST, "E0484", "E0485", "E0486", "E0487"];
+pub(crate) const RECOVERY_REFUSALS: [&str; 9] = [
+    RESTART_IS_NOT_ENOUGH,
+    MAY_HAVE_QUORUM,
+    VOTERS_APART,
+    MAY_BE_ALIVE,
+    NOT_LOST,
+    UNKNOWN_LOST_MEMBER,
+    NOTHING_TO_RESTORE,
+    FILE_DIFFERS_FROM_DISKS,
+    MIXED_DATA,
+];
 /// The recording lacks evidence that the command would gather from a live cluster.
-pub(crate) const LACKS_EVIDENCE: [&str; 2] = ["E0380", "E0517"];
+pub(crate) const LACKS_EVIDENCE: [&str; 2] = [UNKNOWN_REVISION, UNRECORDED_HOST];
 
 /// Whether a code is a warning's. Its first letter says so, by the format of all codes.
 pub(crate) const fn is_warning(code: &str) -> bool {

@@ -80,7 +80,7 @@ pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<F
     });
     let message = format!("{} has not arrived on the host of its last move", moves.next()?);
     Some(
-        Finding::refusal("E0212", message)
+        Finding::refusal(code::CANNOT_MOVE, message)
             .help("finish that move first, with its own file and flags"),
     )
 }

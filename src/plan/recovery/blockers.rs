@@ -100,8 +100,11 @@ fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
     let names: Vec<&str> = roster.members.iter().map(|entry| &*entry.name).collect();
     let unknown = roster.survey.lost.iter().filter(|name| !names.contains(&&***name));
     let finding = |name: &Name| {
-        Finding::refusal("E0484", format!("`--lost {name}`: there is no such member"))
-            .help(format!("name one of these: {}", names.join(", ")))
+        Finding::refusal(
+            code::UNKNOWN_LOST_MEMBER,
+            format!("`--lost {name}`: there is no such member"),
+        )
+        .help(format!("name one of these: {}", names.join(", ")))
     };
     unknown.map(finding).collect()
 }
@@ -119,7 +122,7 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     each(roster, is_there, |entry| {
         let name = &entry.name;
         let finding = |what| {
-            Finding::refusal("E0483", format!("`{name}` is not lost: {what}"))
+            Finding::refusal(code::NOT_LOST, format!("`{name}` is not lost: {what}"))
                 .help(Hint::new(format!("leave out `--lost {name}`")).changes_flags())
         };
         match entry.health() {
@@ -140,7 +143,7 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     each(roster, is_missing, |entry| {
         let name = &entry.name;
         let message = format!("`{name}` is a member, but is not in the file: it may be alive");
-        Finding::refusal("E0486", message)
+        Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message)
             .help(format!("write `{name}` into the file until the cluster is back"))
             .help(Hint::when("if it is gone for good").run(Flag::lost(name)))
     })
@@ -156,7 +159,7 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!(
             "`{name}` is in the file, but not in the member list of any disk: it may be alive"
         );
-        look_there(Finding::refusal("E0486", message), name)
+        look_there(Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message), name)
             .help(Hint::when("if it never ran, or is gone for good").run(Flag::lost(name)))
     })
 }
@@ -169,9 +172,12 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
         None => entry.listed.is_none() && entry.answers(),
     };
     each(roster, runs, |entry| {
-        Finding::refusal("E0486", format!("`{}` runs, but is no longer a member", entry.name))
-            .help("stop its process for good: `systemctl disable --now etcd`")
-            .help("if it is a static pod, move its manifest out of the kubelet's folder")
+        Finding::refusal(
+            code::FILE_DIFFERS_FROM_DISKS,
+            format!("`{}` runs, but is no longer a member", entry.name),
+        )
+        .help("stop its process for good: `systemctl disable --now etcd`")
+        .help("if it is a static pod, move its manifest out of the kubelet's folder")
     })
 }
 
@@ -186,7 +192,7 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
         return Vec::new();
     }
-    Finding::refusal("E0487", "the data comes from more than one cluster")
+    Finding::refusal(code::MIXED_DATA, "the data comes from more than one cluster")
         .details(found.iter().map(|(id, what)| format!("cluster {id}: {what}")))
         .help("move data that does not belong here to another place, or correct the file")
         .into()
@@ -201,13 +207,14 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
         let name = &entry.name;
         let finding = if let Some(address) = entry.elsewhere() {
             let message = format!("`{name}` may be alive at {address}, not where the file says");
-            Finding::refusal("E0486", message).help("correct its address in the file")
+            Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message)
+                .help("correct its address in the file")
         } else if entry.is_seen() && entry.answers() {
-            return Finding::refusal("E0482", format!("`{name}` runs, and its data is elsewhere"))
+            return Finding::refusal(code::MAY_BE_ALIVE, format!("`{name}` runs, and its data is elsewhere"))
                 .help("set the path of the member's data: `host.dataDir`")
                 .help(Hint::new("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`").changes_flags());
         } else if entry.is_seen() {
-            let finding = Finding::refusal("E0482", format!("`{name}` has no data"))
+            let finding = Finding::refusal(code::MAY_BE_ALIVE, format!("`{name}` has no data"))
                 .help("check that its disk is mounted where the file says")
                 .help(
                     "if a move has left its data on another host: correct its address in the file",
@@ -216,7 +223,7 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             finding.details(entry.disk.map(other))
         } else {
             let message = format!("`{name}` may be alive: its disk was not inspected");
-            look_there(Finding::refusal("E0482", message), name)
+            look_there(Finding::refusal(code::MAY_BE_ALIVE, message), name)
         };
         finding.help(Hint::when("if it is gone for good").run(Flag::lost(name)))
     })
@@ -236,7 +243,7 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
     let is_silent = |entry: &&RosterEntry<'_>| entry.votes() && entry.runs() && !entry.answers();
     each(roster, is_silent, |entry| {
         let message = format!("`{}` runs, but did not answer the quorum check", entry.name);
-        Finding::refusal("E0482", message)
+        Finding::refusal(code::MAY_BE_ALIVE, message)
             .detail("enough voters may be running for a quorum")
             .help(Hint::new("run this command on a machine that can reach the member, or name an address: `--endpoints`").changes_flags())
             .help("if it hangs: stop it, and run this again")

@@ -5,7 +5,7 @@
 
 use std::cmp::Reverse;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint};
 use crate::cluster::action::Origin;
 use crate::cluster::member::Role;
@@ -24,7 +24,7 @@ pub(super) fn choose<'r>(roster: &'r Roster<'_>, in_place: bool) -> Result<Survi
     let in_file = roster.members.iter().filter_map(|entry| Some((entry, entry.spec?)));
     let nothing = || {
         let logs = roster.members.iter().filter(|entry| entry.disk.is_some());
-        Finding::refusal("E0485", "there is nothing to restore the cluster from")
+        Finding::refusal(code::NOTHING_TO_RESTORE, "there is nothing to restore the cluster from")
             .details(
                 logs.map(|entry| format!("`{}` has a log, but no intact database", entry.name)),
             )
@@ -67,7 +67,7 @@ fn nobody_has_everything(roster: &Roster<'_>) -> Finding {
         let log = &entry.disk?.log;
         Some(format!("`{}`: has {}, committed up to {}", entry.name, log.end(), log.proves()))
     });
-    Finding::refusal("E0487", message)
+    Finding::refusal(code::MIXED_DATA, message)
         .details(details)
         .help("repair the disk that has the most complete log")
         .help(Hint::new("to discard the writes that only one disk has: move its data away, and name that member with `--lost`").changes_flags())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, permit};
+use crate::base::finding::{Finding, code, permit};
 use crate::base::help::{Flag, Hint, Verb};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -43,7 +43,10 @@ pub(in crate::plan) fn plan(
         let message = "without a quorum, a member is started only after its disk was read";
         let detail =
             "no disk was read: that needs the driver `ssh` or `process`, or `driver.exec.check`";
-        return Err(Finding::refusal("E0478", message).detail(detail).help(recovery_hint()).into());
+        return Err(Finding::refusal(code::RESTART_IS_NOT_ENOUGH, message)
+            .detail(detail)
+            .help(recovery_hint())
+            .into());
     }
     let with_way_out = |refusals: Vec<Finding>| {
         refusals.into_iter().map(|refusal| refusal.help(recovery_hint())).collect::<Vec<_>>()
@@ -83,8 +86,10 @@ pub(super) fn propose(
 }
 
 fn too_few(roster: &Roster<'_>) -> Finding {
-    let refusal =
-        Finding::refusal("E0478", "starting these members would not bring the quorum back");
+    let refusal = Finding::refusal(
+        code::RESTART_IS_NOT_ENOUGH,
+        "starting these members would not bring the quorum back",
+    );
     if restart::quorum(roster, |_| true).is_some() {
         return refusal
             .help(Hint::new("start every member that is stopped").run(Flag::RESTART_ALL));
@@ -110,12 +115,18 @@ fn why_unfit(entry: &RosterEntry<'_>) -> Option<String> {
 fn goes_too_far(step: &Step, roster: &Roster<'_>) -> Option<Finding> {
     let member = &step.action.member;
     if !step.op().starts() {
-        return Some(Finding::refusal("E0478", format!("{member} would have to be stopped first")));
+        return Some(Finding::refusal(
+            code::RESTART_IS_NOT_ENOUGH,
+            format!("{member} would have to be stopped first"),
+        ));
     }
     let is_disabled = roster.topology.driver.capabilities().probes_hosts
         && !roster.hosts.supervised.contains(member);
     is_disabled.then(|| {
-        Finding::refusal("E0478", format!("etcd is disabled on the host of {member}"))
-            .detail("`--destroy`, a move or a recovery may have stopped it on purpose")
+        Finding::refusal(
+            code::RESTART_IS_NOT_ENOUGH,
+            format!("etcd is disabled on the host of {member}"),
+        )
+        .detail("`--destroy`, a move or a recovery may have stopped it on purpose")
     })
 }
