@@ -28,6 +28,8 @@ pub(super) struct RecordState {
     /// The interrupted changes of which this plan is the rest.
     continued: Vec<Scope>,
     pub settings: SettingsState,
+    /// The unfinished change of members that an outage interrupted, if this run only brings the quorum back.
+    suspended: Option<Intent>,
     /// The last change before this run.
     earlier_change: Option<LastChange>,
     /// Whether the operator was told that the record waits on this machine.
@@ -98,6 +100,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.record.status = Record::Kept;
             return Ok(());
         }
+        let needs_intent = |op: Op<'_>| op.changes_members() || matches!(op, Op::MoveData { .. });
+        let only_starts = self.plan.is_recovery()
+            && !self.plan.has_step(|op| op.replaces_cluster() || needs_intent(op));
+        self.record.suspended = earlier
+            .clone()
+            .filter(|it| only_starts && it.steps.iter().any(|it| needs_intent(it.op())));
         let is_begun = continues_reboots
             || earlier.is_some_and(|intent| intent.has_same_steps(&own))
             || seen
@@ -210,16 +218,18 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         // During an alarm, etcd cannot check the lock.
         Box::pin(self.confirm_lock()).await?;
         let is_finished = matches!(state, ApplyState::Finished);
-        let written = last_apply::write(
-            &*self.etcd,
-            &self.etcd.holder(),
-            &self.plan.plan_id,
-            &self.progress.seen,
-            state,
-            &self.record.settings.current,
-            self.plan.last_change(self.record.earlier_change.as_ref(), is_finished),
-        )
-        .await?;
+        let (etcd, seen, record) = (&*self.etcd, &self.progress.seen, &self.record);
+        let (settings, change) = (&record.settings.current, record.earlier_change.clone());
+        let written = if let (Some(intent), Some(last)) = (&record.suspended, &record.read) {
+            // Only the settings change, so that the command of that apply still continues it.
+            let then = &Observation { raft_index: Some(last.raft_index), ..seen.clone() };
+            let (by, id, state) =
+                (last.by.as_str(), last.plan_id.as_str(), ApplyState::Begun(Some(intent)));
+            last_apply::write(etcd, by, id, then, state, settings, change).await?
+        } else {
+            let (by, change) = (etcd.holder(), self.plan.last_change(change.as_ref(), is_finished));
+            last_apply::write(etcd, &by, &self.plan.plan_id, seen, state, settings, change).await?
+        };
         if written == Written::Deferred && !mem::replace(&mut self.record.was_deferred, true) {
             self.show("until the alarm is gone, only this machine has the record of this apply");
         }
