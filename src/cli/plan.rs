@@ -210,7 +210,7 @@ impl<'a> OneFile<'a> {
             }
             return Ok(Exit::after(&plan.findings));
         }
-        if plan.steps.is_empty() {
+        if plan.steps.is_empty() && plan.requires().start_api_servers.is_empty() {
             // These formats have no place for a sentence.
             let is_data = matches!(args.output.format, Format::Json | Format::Dot | Format::Gitlab);
             if let Some(words) = outage(plan).filter(|_| is_data) {

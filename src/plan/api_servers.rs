@@ -8,15 +8,20 @@
 //! and the kubelet waits for its answer before it starts etcd's pod.
 
 use crate::base::finding::Finding;
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::model::ClusterModel;
+use crate::cluster::observation::{Disturbance, Observation};
 use crate::evidence::disks::HostStates;
-use crate::evidence::hosts::ApiServer;
+use crate::evidence::hosts::{ApiServer, Site};
+use crate::evidence::recording::Recording;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 
-/// An API server that a plan stops and starts.
+/// An API server that a plan starts, after this plan or an unfinished one stopped it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PausedApiServer<'p> {
+    pub member: &'p Name,
     pub host: &'p str,
     pub server: &'p ApiServer,
     /// The number of the step after which it starts.
@@ -39,13 +44,52 @@ pub(super) fn require(draft: &mut Draft, hosts: &HostStates) {
     }
 }
 
+/// Any other plan starts the API servers that an unfinished recovery left stopped, if it ends with their members serving.
+pub(super) fn require_starts(draft: &mut Draft, seen: &Recording) {
+    let sites = || seen.evidence.hosts.iter().flat_map(|sites| &sites.0);
+    let serves_other = |site: &Site| {
+        site.facts().is_ok_and(|facts| facts.process.is_some())
+            && site.owner().is_some_and(|owner| owner.cluster != draft.goal().id)
+    };
+    let is_split = sites().any(serves_other) || has_second_cluster(&seen.live);
+    if draft.is_refused() || draft.first_start_of_restored().is_some() || is_split {
+        return;
+    }
+    let mut parked = seen.evidence.remains.hosts.api_servers.clone();
+    parked.extend(sites().filter_map(|site| site.entry.clone().zip(site.api_server().cloned())));
+    parked.retain(|member, server| server.is_stopped && serves(draft.goal(), member));
+    draft.requires.start_api_servers = parked;
+}
+
+fn serves(cluster: &ClusterModel, member: &Name) -> bool {
+    let member = cluster.members.get(member);
+    cluster.standing().has_quorum()
+        && member.is_some_and(|it| it.role == Role::Voter && it.health == Health::Healthy)
+}
+
+fn has_second_cluster(live: &Observation) -> bool {
+    live.another_cluster().is_some() || live.disturbances.contains_key(&Disturbance::SecondCluster)
+}
+
+impl PausedApiServer<'_> {
+    /// A restore has stopped the old cluster itself. Any other plan must see that only its own cluster serves.
+    pub(crate) fn may_start(&self, plan: &Document, live: &Observation) -> bool {
+        let is_alone = live.cluster_id == plan.goal().id && !has_second_cluster(live);
+        plan.requires.api_servers.contains_key(self.member)
+            || (is_alone && serves(&plan.observed(live), self.member))
+    }
+}
+
 impl Document {
     pub(crate) fn paused_api_servers(&self) -> impl Iterator<Item = PausedApiServer<'_>> {
-        self.requires.api_servers.iter().filter_map(|(member, server)| {
+        let all = self.requires.api_servers.iter().chain(&self.requires.start_api_servers);
+        all.filter_map(|(member, server)| {
             let last = self.steps_of(member).last().map(|step| step.id);
-            let starts_after = last.max(self.first_start_of_restored().map(|step| step.id))?;
+            let first = self.first_start_of_restored().map(|step| step.id);
+            let first = first.or_else(|| self.stages.iter().position(|it| serves(it, member)));
+            let starts_after = last.max(first)?;
             let host = self.topology.member(member)?.address();
-            Some(PausedApiServer { host, server, starts_after })
+            Some(PausedApiServer { member, host, server, starts_after })
         })
     }
 

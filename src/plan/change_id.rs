@@ -165,6 +165,8 @@ impl Document {
         all.extend(
             requires.api_servers.keys().map(|name| format!("stop the API server of {name}")),
         );
+        let parked = requires.start_api_servers.keys();
+        all.extend(parked.map(|name| format!("start the API server of {name}")));
         all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
         all
     }

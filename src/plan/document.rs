@@ -104,6 +104,10 @@ pub(crate) struct Requirements {
     /// The API servers on the hosts of these members are stopped first. Each is started once its member serves.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) api_servers: BTreeMap<Name, ApiServer>,
+    /// An unfinished recovery stopped the API servers on the hosts of these members. Each is started once its member
+    /// serves with a quorum, unless a host serves a different cluster.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) start_api_servers: BTreeMap<Name, ApiServer>,
 }
 
 /// How the hosts are rebooted.
@@ -153,10 +157,12 @@ impl Document {
         self.findings.iter().any(|finding| finding.severity > Severity::Warning)
     }
 
-    /// Whether `apply` has steps to perform or hooks to run. A plan without steps has hooks only if a member is still out
-    /// of service.
+    /// Whether `apply` has steps to perform, hooks to run or API servers to start. A plan without steps has hooks only if
+    /// a member is still out of service.
     pub(crate) fn needs_run(&self) -> bool {
-        !self.steps.is_empty() || self.hooks().programs().next().is_some()
+        !self.steps.is_empty()
+            || self.hooks().programs().next().is_some()
+            || !self.requires.start_api_servers.is_empty()
     }
 
     /// Whether an unfinished apply has left work that this plan does not do.

@@ -76,6 +76,7 @@ fn make_with(
     hooks::require(&mut draft, &request.hooks, &seen.evidence);
     install_hook::require(&mut draft, &seen.evidence.installs);
     api_servers::require(&mut draft, &seen.evidence.remains.hosts);
+    api_servers::require_starts(&mut draft, seen);
     // An unfinished apply cannot be finished before the quorum is back.
     if draft.purpose() != Purpose::Recovery {
         draft.add(notice);

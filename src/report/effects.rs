@@ -60,10 +60,13 @@ impl<'p> Effects<'p> {
         let plan = self.plan;
         let own = self.preparations.iter().filter(|(before, _)| before.id == step.id);
         let mut effects: Vec<_> = own.filter_map(|(_, work)| self.preparation(work)).collect();
-        let paused: Vec<_> = plan.paused_api_servers().map(|it| code(it.host)).collect();
+        let stops = plan.first_start_of_restored().is_some();
+        let paused = plan.paused_api_servers().filter(|it| stops || it.starts_after == 0);
+        let paused: Vec<_> = paused.map(|it| code(it.host)).collect();
         if step.id == 1 && !paused.is_empty() {
-            let words = format!("first stops the Kubernetes API server on {}", paused.join(", "));
-            effects.push(Effect::new("first stops the API servers", words));
+            let verb = if stops { "stops" } else { "starts" };
+            let words = format!("first {verb} the Kubernetes API server on {}", paused.join(", "));
+            effects.push(Effect::new(&format!("first {verb} the API servers"), words));
         }
         let hooks = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot];
         effects.extend(hooks.into_iter().filter_map(|hook| self.hook(hook, step)));

@@ -110,6 +110,11 @@ fn headline_with_loss(plan: &Document) -> Text {
     if plan.applyable && plan.requires().restart_outage {
         return format!("{} {STOPS_WRITES}", counts.as_str()).into();
     }
+    let parked: Vec<_> = plan.paused_api_servers().map(|it| it.host).collect();
+    if plan.applyable && plan.steps.is_empty() && !parked.is_empty() {
+        let counts = "Plan: 0 to add, 0 to change, 0 to destroy.";
+        return format!("{counts} Starts the API server on {}.", parked.join(", ")).into();
+    }
     counts
 }
 

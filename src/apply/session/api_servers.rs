@@ -18,9 +18,11 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Role};
+use crate::cluster::op::Op;
 use crate::evidence::hosts::{ApiReadiness, ApiServer, ControlPlane};
+use crate::gather::look::look;
 use crate::plan::api_servers::PausedApiServer;
-use crate::plan::document::Document;
+use crate::plan::progress::Progress;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -50,11 +52,13 @@ impl ApiServerState {
     /// An API server that is to start once this many steps are done.
     pub(super) fn next_start<'p>(
         &self,
-        plan: &'p Document,
+        progress: &Progress<'p>,
         done: usize,
     ) -> Option<PausedApiServer<'p>> {
-        plan.paused_api_servers()
-            .find(|it| it.starts_after <= done && !self.started.contains(it.host))
+        let mut due = progress.plan.paused_api_servers().filter(|it| it.starts_after <= done);
+        due.find(|it| {
+            !self.started.contains(it.host) && it.may_start(progress.plan, &progress.seen)
+        })
     }
 
     /// What is left to the operator, however the run has ended.
@@ -144,7 +148,18 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     /// Starts the API servers whose members serve. A complete run then waits for them.
     pub(super) async fn end_api_servers(&mut self, is_complete: bool) -> Result<(), Finding> {
-        while let Some(due) = self.chores.api_servers.next_start(self.plan, self.history.steps_done)
+        // A member that ran through the outage may find the new leader a moment after the last step.
+        if is_complete
+            && self
+                .plan
+                .paused_api_servers()
+                .any(|it| !it.may_start(self.plan, &self.progress.seen))
+            && let Ok(now) = Box::pin(look(&*self.etcd)).await
+        {
+            self.progress.seen = now;
+        }
+        while let Some(due) =
+            self.chores.api_servers.next_start(&self.progress, self.history.steps_done)
             && !self.limits.is_aborted()
             && (is_complete || !self.lock.may_be_lost())
         {
@@ -161,15 +176,27 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
 
     async fn end_recovery(&mut self, server: &ApiServer) -> Result<(), Finding> {
         let state = &mut self.chores.api_servers;
-        let is_stopped = |host| state.known.api_servers.get(host).is_some_and(|it| it.is_stopped);
+        let is_stopped = |host| {
+            !state.started.contains(host)
+                || state.known.api_servers.get(host).is_some_and(|it| it.is_stopped)
+        };
         if let Some(left) = self.plan.paused_api_servers().find(|paused| is_stopped(paused.host)) {
             let message = format!("the API server on `{}` was not started", left.host);
-            return Err(Finding::error("E0573", message).help("run the same command again"));
+            let why =
+                "its member does not serve with a quorum, or a host serves a different cluster";
+            let why = (!state.started.contains(left.host)).then_some(why);
+            return Err(Finding::error("E0573", message)
+                .details(why)
+                .help("run the same command again"));
         }
         let waited =
             self.await_api_servers(None, self.limits.step_timeout.min(START_TIMEOUT)).await;
         let warnings = &mut self.chores.api_servers.warnings;
         warnings.extend(waited.err().map(|why| Finding { severity: Severity::Warning, ..why }));
+        // Backing out keeps the old data. A plan that adds members is the rest of a restore.
+        if !self.plan.has_step(|op| op.replaces_cluster() || matches!(op, Op::AddLearner { .. })) {
+            return Ok(());
+        }
         let restart = server.restart_command("kube-[cs]*.yaml");
         warnings.push(
             Finding::warning("W0576", "Kubernetes' controllers may remember objects that no longer exist")

@@ -154,7 +154,7 @@ impl<'p> Moment<'_, 'p> {
 
     fn start_api_server(&self) -> Option<Chore<'p>> {
         let done = self.planned()?.id - 1;
-        self.state.api_servers.next_start(self.plan, done).map(Chore::StartApiServer)
+        self.state.api_servers.next_start(self.progress, done).map(Chore::StartApiServer)
     }
 
     fn leave_to_kubeadm(&self) -> Option<Chore<'p>> {

@@ -56,7 +56,7 @@ impl ApiServer {
     }
 
     /// Says that this API server is stopped, and how to start it.
-    fn still_stopped(&self, host: &str) -> Finding {
+    pub(crate) fn still_stopped(&self, host: &str) -> Finding {
         let put_back = |manifest: &String| {
             shell_words::join(["sudo", "mv", "-n", &ManifestState::parked(manifest), manifest])
         };

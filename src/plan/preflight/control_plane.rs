@@ -16,7 +16,11 @@ const PRINT_JOIN: &str = "sudo sh -c 'key=$(kubeadm certs certificate-key) && ku
 impl Reviewer<'_> {
     pub(super) fn effects_on_api_servers(&self) -> Vec<Finding> {
         let Self { plan, hosts, .. } = self;
-        let mut findings = hosts.stopped_api_servers();
+        let mut left = hosts.api_servers();
+        left.retain(|host, it| {
+            it.is_stopped && plan.paused_api_servers().all(|own| own.host != host)
+        });
+        let mut findings: Vec<_> = left.iter().map(|(host, it)| it.still_stopped(host)).collect();
         // The steps of a recovery show what happens to each of them.
         if !plan.is_recovery() && !hosts.api_servers().is_empty() {
             findings.extend(hosts.0.iter().filter_map(|site| self.loss_for_good(site)));

@@ -19,6 +19,17 @@ impl Judge {
     pub(super) fn before_api_server_starts(&mut self, host: &str, plan: &Document, world: &World) {
         self.check_api_server_is_shown(host, plan);
         let own = &world.hosts[&host_number(host)];
+        let restores = |step: &Step| {
+            matches!(StepKind::of(&step.action), StepKind::Restore | StepKind::ForceNewCluster)
+        };
+        if !plan.steps.iter().any(restores) {
+            let serves = serves_as_voter(host_number(host), world) || self.command.blow.is_some();
+            return self.require(
+                serves,
+                Law::RightTarget,
+                "an API server starts before its member serves",
+            );
+        }
         let newest = world.newest().map_or(0, |replica| replica.generation).max(1);
         let has_old_data = own.data.iter().any(|data| data.replica.generation < newest);
         let how = "an API server starts beside a member of the old cluster";
