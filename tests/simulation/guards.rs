@@ -64,3 +64,17 @@ fn upkeep_with_nothing_left_to_do_finishes_its_own_record() {
     let printed = last_output(&format!("{begun}\napply --defragment m2\nplan"));
     assert!(!printed.contains("W0420"), "{printed}");
 }
+
+#[test]
+fn a_start_during_an_outage_keeps_a_half_done_move() {
+    let printed = last_output(
+        "cluster m1 m2 m3 version=3.6 driver=process policy=syncSettings\n\
+         file m1 m2 m3@13/copy version=3.6 heartbeat=120\n\
+         apply ! kill after job 3\n\
+         crash 1\n\
+         crash 2\n\
+         apply --restart all\n\
+         apply",
+    );
+    assert!(printed.contains("moveData m3") && printed.ends_with("exit code 0"), "{printed}");
+}

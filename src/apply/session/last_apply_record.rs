@@ -106,7 +106,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.record.suspended = earlier
             .clone()
             .filter(|it| only_starts && it.steps.iter().any(|it| needs_intent(it.op())));
+        // The start of an only voter is all that was left of its restart.
+        let is_restart = |it: &Intent| it.steps.last().is_some_and(|it| it.op().restarts());
+        let ends_restart = only_starts && seen.members.len() == 1 && earlier.iter().any(is_restart);
         let is_begun = continues_reboots
+            || ends_restart
             || earlier.is_some_and(|intent| intent.has_same_steps(&own))
             || seen
                 .last_apply

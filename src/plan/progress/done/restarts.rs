@@ -9,6 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use crate::cluster::action::Action;
 use crate::cluster::model::{ClusterModel, is_same_start};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::intent::{Intent, Restarted};
@@ -32,15 +33,19 @@ impl Restarts {
     ) -> Vec<Action> {
         let mut proven = Vec::new();
         let Restarted { done, asked } = &earlier.restarted;
+        // While a member is down for its move, no restart can be repeated, and the move must not wait for one.
+        let moves = plan.steps.iter().filter(|step| matches!(step.op(), Op::MoveData { .. }));
+        let is_moving =
+            moves.filter_map(|step| seen.member(step.member_id?)).any(|it| !it.health.may_run());
         for (step, live) in restarts(plan, seen) {
             let is_proven = match (done.get(&live.id), asked.get(&live.id)) {
-                (Some(new), _) => may_be(*new, live),
+                (Some(new), _) => is_moving || may_be(*new, live),
                 (None, Some(old)) => {
                     !may_be(Some(*old), live) && !shows_old_settings(plan, step, live)
                 }
                 (None, None) => false,
             };
-            if is_proven && live.health.may_run() && !has_expired(live, seen) {
+            if is_proven && live.health.may_run() && (is_moving || !has_expired(live, seen)) {
                 self.0.done.insert(live.id, live.started_at);
                 proven.push(step.action.clone());
             }
