@@ -18,7 +18,6 @@ mod fleet;
 mod hosts;
 mod invocation;
 mod journals;
-mod local_help;
 mod observe_and_adopt;
 mod output;
 mod plan;
@@ -28,6 +27,7 @@ mod relay;
 mod sandbox;
 mod show;
 mod status;
+mod unfinished;
 mod validate;
 
 use std::fs;

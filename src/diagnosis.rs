@@ -15,6 +15,7 @@ mod process;
 mod retention;
 mod slow_disk;
 mod slow_links;
+pub(crate) mod unfinished;
 mod what_fills_the_database;
 
 use std::cmp::Reverse;

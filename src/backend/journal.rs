@@ -11,6 +11,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{FlockOperation, flock};
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
@@ -129,6 +130,8 @@ impl Journal {
             DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
             let mut file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path)?;
             let about = own_file(&path)?;
+            // The lock only tells `status` that this run is alive, so the run does without it if it must.
+            let _ = flock(&file, FlockOperation::NonBlockingLockExclusive);
             // A crash may have cut off the last line.
             let earlier = fs::read(&path)?;
             if !earlier.ends_with(b"\n") && about.len() > 0 {
@@ -244,6 +247,12 @@ impl fmt::Display for Fact {
 pub fn folder() -> Result<PathBuf, Finding> {
     let nowhere = || io::Error::other("neither XDG_STATE_HOME nor HOME is set");
     state_folder().ok_or_else(|| unwritten(Path::new("journal"), &nowhere()))
+}
+
+/// Whether a run on this machine has the journal open.
+pub(crate) fn is_open(path: &Path) -> bool {
+    let lock = |file| flock(file, FlockOperation::NonBlockingLockShared);
+    File::open(path).is_ok_and(|file| lock(file) == Err(rustix::io::Errno::WOULDBLOCK))
 }
 
 pub(super) fn read_deferred(cluster: ClusterId) -> Option<String> {

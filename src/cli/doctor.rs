@@ -16,7 +16,7 @@ use crate::cli::console::Console;
 use crate::cli::file::Wanted;
 use crate::cli::hosts::{self, HostSource};
 use crate::cli::progress::{BAR, bar};
-use crate::cli::{Exit, block_on, local_help};
+use crate::cli::{Exit, block_on, unfinished};
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::{large_wal, unserved_connections};
@@ -40,7 +40,6 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
     if args.format != DoctorFormat::Json {
         console.invocation.complete(&mut checkup.findings);
         console.invocation.complete(&mut checkup.warnings);
-        local_help::name_unfinished_command(&mut checkup.warnings, checkup.last_apply.as_ref());
     }
     let depth = if args.verbose { Depth::Verbose } else { Depth::Normal };
     match args.format {
@@ -69,6 +68,7 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     let source = HostSource { login, wanted, route, endpoints, skips_unlisted: false, console };
     let source = reads_hosts.then_some(source);
     let name = wanted.map(|wanted| wanted.topology.cluster.name.as_str()).or(login.ssh.host());
+    let topology = wanted.map(|wanted| &wanted.topology);
     let measuring = async {
         let cluster = cluster.as_ref().map_err(Clone::clone)?;
         Box::pin(measure(args, cluster, wanted, source, console)).await
@@ -87,12 +87,16 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
             let file = Some(&examined.topology);
             verdict.risks.extend(large_wal(&evidence, &Examination::default(), file));
             let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
+            let traces = unfinished::find(topology, None, evidence.sites());
             if !is_seen || !verdict.has_a_cause {
-                return Err(why);
+                return Err(unfinished::explain(why, topology));
             }
-            Ok(Checkup::of_hosts(name.unwrap_or("etcd"), why, evidence, verdict))
+            traces.discount(&mut verdict);
+            let mut checkup = Checkup::of_hosts(name.unwrap_or("etcd"), why, evidence, verdict);
+            checkup.add_unfinished(&traces);
+            Ok(checkup)
         }
-        (checkup, _) => checkup,
+        (checkup, _) => checkup.map_err(|why| unfinished::explain(why, topology)),
     }
 }
 
@@ -117,7 +121,14 @@ async fn measure(
         }
     };
     let before = observe(cluster, Duration::ZERO, tell).await?;
-    named.map(|named| named.check_id(&before)).transpose()?;
+    if let Some(Err(other)) = named.map(|named| named.check_id(&before)) {
+        let hosts =
+            OptionFuture::from(source.map(|it| Box::pin(it.examine(None)))).await.transpose()?;
+        let sites = hosts.map(|it| it.evidence.sites()).unwrap_or_default();
+        if !unfinished::find(topology, Some(&before), sites).explains_cluster_id() {
+            return Err(other.into());
+        }
+    }
     console.redraw(&format!("Watching the members for {} s", args.window));
     let read_hosts = async |live| OptionFuture::from(source.map(|it| it.examine(Some(live)))).await;
     // The probes would disturb the measurements, which matter less in an outage than a quick answer.
@@ -171,11 +182,17 @@ async fn measure(
     }
     name_unchecked(&status, &mut seen);
     let name = named.map(|named| named.name.as_str());
+    let sites = on_hosts.as_ref().map(|(_, it)| it.evidence.sites()).unwrap_or_default();
+    let traces =
+        unfinished::with_keys(unfinished::find(topology, Some(&live), sites), cluster).await;
+    status.discount(&traces);
     let Some((mut verdict, examined)) = on_hosts else {
         let mut checkup = Checkup::of_cluster(name, &status, seen, &[]);
         hosts::with_file_for_advice(topology, &live, |file| checkup.check_advice(file, &status));
+        checkup.add_unfinished(&traces);
         return Ok(checkup);
     };
+    traces.discount(&mut verdict);
     verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
     // A script that has never asked for the hosts keeps its exit code while all members serve.
     for risk in verdict.risks.iter_mut().filter(|_| !args.login.hosts) {
@@ -185,6 +202,7 @@ async fn measure(
     let checkup = Checkup::of_cluster(name, &status, seen, &verdict.explained);
     let mut checkup = checkup.with_hosts(examined.evidence, verdict);
     checkup.check_advice(&examined.topology, &status);
+    checkup.add_unfinished(&traces);
     Ok(checkup)
 }
 

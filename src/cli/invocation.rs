@@ -26,6 +26,10 @@ impl Invocation {
         Self { command, matches, turn: Mutex::default(), file_of_plan: OnceLock::new() }
     }
 
+    pub(super) fn is(&self, subcommand: &str) -> bool {
+        self.matches.subcommand_name() == Some(subcommand)
+    }
+
     pub(super) fn set_turn(&self, turn: Option<(String, String)>) {
         *self.turn.lock().unwrap_or_else(PoisonError::into_inner) = turn;
     }

@@ -2,10 +2,10 @@
 
 use anstream::adapter::strip_str;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, Severity};
 use crate::cli::args::{Format, Output, OutputFile};
 use crate::cli::console::Console;
-use crate::cli::{file, local_help};
+use crate::cli::{file, unfinished};
 use crate::report::{self, Depth, PlanView, Planned, Reader, Report};
 
 /// The results of planning one or more files.
@@ -81,19 +81,23 @@ impl Results {
     }
 }
 
-fn report_for(file: &Planned, format: Format, depth: Depth, console: Console) -> Report {
+pub(super) fn report_for(file: &Planned, format: Format, depth: Depth, console: Console) -> Report {
     let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
     let mut report = report::of_file(file, reader, depth);
     if format == Format::Text {
+        // A saved plan has an outdated observation, and an apply that goes ahead is the operator's choice.
+        if let Ok(PlanView::Current(plan)) = file
+            && (console.invocation.is("plan")
+                || (console.invocation.is("apply")
+                    && (!plan.applyable || plan.leaves_earlier_work())))
+        {
+            let sites = plan.sites().cloned().unwrap_or_default();
+            unfinished::find(Some(&plan.topology), Some(&plan.base), sites)
+                .report_in(&mut report.findings, Severity::Warning);
+        }
         console.invocation.fit(&mut report.findings);
         report.complete_commands(&console.invocation.connection_flags());
         console.invocation.complete(&mut report.findings);
-        if let Ok(PlanView::Current(plan)) = file {
-            local_help::name_unfinished_command(
-                &mut report.findings,
-                plan.base.last_apply.as_ref(),
-            );
-        }
     } else {
         // A comment or a page is read elsewhere, where the logins and journals of this machine mean nothing.
         report.complete_commands(&[]);

@@ -10,7 +10,7 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::fleet::{self, ChangedPaths, FileNames, Fleet, FleetFile};
 use crate::cli::output::Results;
-use crate::cli::{Exit, block_on};
+use crate::cli::{Exit, block_on, unfinished};
 use crate::etcd::Cluster;
 use crate::gather::planning::{EvidenceFlags, plan_live, wait_for_defragmentation};
 use crate::machines::Machines;
@@ -279,7 +279,8 @@ pub(super) async fn plan_file(
     let on_wait = || console.note("Waiting for a member that is still defragmenting.");
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
     let made = Box::pin(plan_live(&wanted.topology, request, flags, cluster, machines)).await;
-    made.map_err(|why| offer_bootstrap(why, &wanted.topology))
+    let file = &wanted.topology;
+    made.map_err(|why| unfinished::explain(offer_bootstrap(why, file), Some(file)))
 }
 
 /// What the flags of `plan` or `apply -f` ask of the planner.

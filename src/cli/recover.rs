@@ -9,25 +9,27 @@ use crate::cli::args::{DataDir, Format, Recover, Salvage};
 use crate::cli::backup::verify::read_back;
 use crate::cli::console::Console;
 use crate::cli::file::Wanted;
-use crate::cli::output::Results;
+use crate::cli::output::{Results, report_for};
 use crate::cli::plan::print;
-use crate::cli::{Exit, block_on, file, until_interrupted};
+use crate::cli::{Exit, block_on, file, unfinished, until_interrupted};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
-use crate::cluster::survey::{Backup, Survey};
+use crate::cluster::survey::{Backup, DiskState, Survey};
+use crate::evidence::hosts::Sites;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{self, Inspection, V2KeysReport};
 use crate::gather::remains::survey;
 use crate::plan::advice::make_with_advice;
 use crate::plan::request::{Request, Task};
+use crate::report::{Depth, text};
 use crate::storage::{Contents, Replay, UnpackedBackup, contents, inspection, possible_loss};
 use crate::topology::Driver;
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
-    let seen = gather(args, &wanted, console)?;
+    let (seen, sites) = gather(args, &wanted, console)?;
     let request = Request {
         // Warnings about the file would distract from an outage.
         warnings: Vec::new(),
@@ -39,7 +41,16 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         file::read_back(&plan)?;
     }
     Results::from(&plan).write(&args.output, console)?;
-    print(&plan, args.output.format, args.output.verbose, console)?;
+    if args.output.format == Format::Text {
+        let depth = if args.output.verbose { Depth::Verbose } else { Depth::Normal };
+        let mut report = report_for(&Ok((&plan).into()), Format::Text, depth, console);
+        unfinished::find(Some(&wanted.topology), seen.evidence.remains.survey.live.as_ref(), sites)
+            .report_in(&mut report.findings, Severity::Warning);
+        console.invocation.complete(&mut report.findings);
+        console.print(&text(&report, depth))?;
+    } else {
+        print(&plan, args.output.format, args.output.verbose, console)?;
+    }
     // Other formats go to a program or a file, so repeat the reasons on standard error.
     if !plan.applyable && args.output.format != Format::Text {
         console.report(&plan.findings);
@@ -64,7 +75,11 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
 }
 
 /// Reads the files that the flags name, and surveys what is left of the cluster.
-fn gather(args: &Recover, wanted: &Wanted, console: Console) -> Result<Recording, Vec<Finding>> {
+fn gather(
+    args: &Recover,
+    wanted: &Wanted,
+    console: Console,
+) -> Result<(Recording, Sites), Vec<Finding>> {
     let settings = args.connection.settings(Some(wanted))?;
     let (backup, contents) = backup(args, &wanted.topology.driver)?.unzip();
     let password = settings.password.as_ref().map(|password| password.0.as_str());
@@ -82,20 +97,25 @@ fn gather(args: &Recover, wanted: &Wanted, console: Console) -> Result<Recording
         let name = Name::from(name.as_str());
         by_hand.insert(name.clone(), Inspection::from_json(&name, &file::text(path)?)?);
     }
-    let remains = block_on(async {
+    let (remains, sites) = block_on(async {
         let cluster = args.connection.cluster(Some(wanted), console).await?;
         let machines = wanted.machines(console)?.with_host_program(args.host_program.path());
         let on_failures = |warnings: Vec<Finding>| {
             machines.drain_notices().into_iter().for_each(|line| console.note(line));
             console.report(&warnings);
         };
-        Box::pin(survey(&wanted.topology, named, by_hand, &cluster, &machines, on_failures)).await
+        let remains =
+            Box::pin(survey(&wanted.topology, named, by_hand, &cluster, &machines, on_failures))
+                .await?;
+        // The hosts are read again only if a restore may be half done.
+        let is_restore = remains.survey.disks().any(|it| it.state == DiskState::PutAside)
+            || remains.hosts.api_servers.values().any(|it| it.is_stopped);
+        let reports = if is_restore { machines.examine(&<_>::default()).await } else { Vec::new() };
+        Ok((remains, Sites(reports.into_iter().map(|it| it.site).collect())))
     })?;
     let checks = about_backup.unwrap_or_default();
-    Ok(Recording {
-        evidence: Evidence { remains, checks, ..Evidence::default() },
-        ..Recording::default()
-    })
+    let evidence = Evidence { remains, checks, ..Evidence::default() };
+    Ok((Recording { evidence, ..Recording::default() }, sites))
 }
 
 /// The backup to restore, verified, and what it holds.

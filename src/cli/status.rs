@@ -14,9 +14,11 @@ use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::hosts::HostSource;
-use crate::cli::{Exit, block_on, hosts, local_help, until_interrupted};
+use crate::cli::{Exit, block_on, hosts, unfinished, until_interrupted};
 use crate::diagnosis::outage::HostVerdict;
+use crate::diagnosis::unfinished::Traces;
 use crate::etcd::Cluster;
+use crate::evidence::hosts::{HostFacts, Sites};
 use crate::evidence::recording::Evidence;
 use crate::gather::status::examine;
 use crate::report::{
@@ -62,37 +64,39 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                     (examined.verdict(&Evidence::default()), examined.evidence);
                 let incidents = verdict.incidents.iter_mut().map(|it| &mut it.finding);
                 evidence.sites().adapt_help(incidents.chain(&mut verdict.risks).chain(&mut why));
-                print_only_hosts(
-                    &HostStatus::of_entries(&evidence.sites()),
-                    verdict,
-                    args.format,
-                    console,
-                )?;
+                let traces = unfinished::find(topology, None, evidence.sites());
+                traces.discount(&mut verdict);
+                traces.withdraw_hints(&mut why);
+                print_only_hosts(&traces, verdict, args.format, console)?;
                 return Err(why);
             }
-            status => status?,
+            status => status.map_err(|why| unfinished::explain(why, topology))?,
         };
+        let (cluster, live) = (cluster?, status.live.clone());
+        let find =
+            |sites| unfinished::with_keys(unfinished::find(topology, Some(&live), sites), cluster);
         if login.hosts {
             let examined = source.examine(Some(&status.live)).await?;
             let (mut verdict, sites) =
                 (examined.verdict(&status.evidence()), examined.evidence.sites());
-            // An interrupted recovery has also stopped the API servers of the members that have yet to join.
-            if !sites.api_servers().is_empty()
-                && topology.is_some_and(|file| file.members.len() > status.live.members.len())
-            {
-                let mut all =
-                    HostSource { skips_unlisted: false, ..source }.facts(&status.live).await?;
-                all.0.retain(|site| site.member_id.is_none());
-                verdict.risks.extend(all.stopped_api_servers());
-            }
+            // An unfinished restore has also worked on the hosts of the members that have yet to join.
+            let may_restore = |it: &HostFacts| it.api_server.is_some() || !it.data.aside.is_empty();
+            let reads_more = sites.0.iter().any(|site| site.facts().is_ok_and(may_restore))
+                && topology.is_some_and(|file| file.members.len() > live.members.len());
+            let all = HostSource { skips_unlisted: false, ..source };
+            let traces =
+                find(if reads_more { all.facts(&live).await? } else { sites.clone() }).await;
+            traces.discount(&mut verdict);
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
             let own = status.findings.iter_mut().chain(&mut status.warnings);
             sites.adapt_help(own.chain(&mut verdict.risks));
             status.check_advice(&examined.topology, Some((sites, &mut verdict)));
+            status.add_unfinished(&traces);
             warn_of_hosts(&status.hosts, verdict.risks, console);
         } else {
             status = with_checked_advice(status, topology);
+            status.add_unfinished(&find(Sites::default()).await);
         }
         console.report(status.data.warning().as_slice());
         match args.format {
@@ -100,7 +104,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
             // `status > new && mv new old` must publish the metrics of an unhealthy cluster, too.
             StatusFormat::Prometheus => {
-                return console.print(&status.metrics(&cluster?.alarms(&status.live).await));
+                return console.print(&status.metrics(&cluster.alarms(&status.live).await));
             }
         };
         Ok(exit(&status))
@@ -183,15 +187,10 @@ fn with_checked_advice(mut status: Status, file: Option<&Topology>) -> Status {
 fn as_text(status: &Status, console: Console) -> String {
     let mut report = status.report();
     console.invocation.complete(&mut report.findings);
-    if let Some(last) = &status.live.last_apply {
+    let is_latest = report.findings.iter().all(|it| it.code != code::UNFINISHED_APPLY);
+    if let Some(last) = status.live.last_apply.as_ref().filter(|last| last.finished && is_latest) {
         let (plan, by) = (last.plan_id.as_str(), last.by.as_str());
-        if last.finished {
-            report.notes.push(format!("Last apply: plan {plan}, by {by}.").into());
-        } else if let Some(command) = local_help::command_of(plan) {
-            report
-                .notes
-                .push(format!("If that apply no longer runs, continue it: `{command}`").into());
-        }
+        report.notes.push(format!("Last apply: plan {plan}, by {by}.").into());
     }
     text(&report, Depth::Normal)
 }
@@ -218,17 +217,22 @@ fn warn_of_hosts(hosts: &[HostStatus], risks: Vec<Finding>, console: Console) {
 
 /// Shows the hosts of a cluster that does not answer.
 fn print_only_hosts(
-    hosts: &[HostStatus],
+    traces: &Traces<'_>,
     verdict: HostVerdict,
     format: StatusFormat,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    warn_of_hosts(hosts, verdict.risks, console);
+    let (hosts, mut risks) = (&HostStatus::of_entries(&traces.sites), verdict.risks);
+    if format != StatusFormat::Text {
+        traces.report_in(&mut risks, Severity::Warning);
+    }
+    warn_of_hosts(hosts, risks, console);
     match format {
         StatusFormat::Text => {
             let mut report = HostStatus::report(hosts);
             let incidents = verdict.incidents.into_iter().filter(|_| verdict.has_a_cause);
             report.findings.extend(incidents.map(|incident| incident.finding));
+            traces.report_in(&mut report.findings, Severity::Error);
             console.invocation.complete(&mut report.findings);
             console.print(&text(&report, Depth::Normal))
         }
@@ -252,8 +256,15 @@ async fn watch(
     let is_screen = console.can_redraw && io::stdout().is_terminal();
     let mut last = String::new();
     while Console::has_reader() {
-        let status =
-            examine(cluster, topology, false).await.map(|it| with_checked_advice(it, topology));
+        let mut status = examine(cluster, topology, false)
+            .await
+            .map(|it| with_checked_advice(it, topology))
+            .map_err(|why| unfinished::explain(why, topology));
+        if let Ok(status) = &mut status {
+            let live = status.live.clone();
+            let traces = unfinished::find(topology, Some(&live), Sites::default());
+            status.add_unfinished(&unfinished::with_keys(traces, cluster).await);
+        }
         if format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;
         } else {

@@ -193,6 +193,11 @@ impl Drop for Lock {
 }
 
 impl Cluster {
+    /// `None`: nobody holds the lock, or it cannot be read.
+    pub(crate) async fn lock_holder(&self) -> Option<String> {
+        Some(find_holder(self).await.ok()?.filter(|holder| !holder.is_restored)?.name)
+    }
+
     /// The condition that this client still has the lock, if it has taken it.
     pub(super) fn still_has_lock(&self) -> Vec<Compare> {
         let lease = self.state().lease_of_lock;

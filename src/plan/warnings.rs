@@ -118,7 +118,7 @@ fn a_member_is_down(plan: &Document, change: &Change) -> Option<Finding> {
         _ => return None,
     };
     let message = format!("{member} is {}, and {so}", live.health);
-    let mut finding = Finding::warning("W0305", message);
+    let mut finding = Finding::warning(code::MEMBER_DOWN, message);
     finding.details.extend(live.reason.clone());
     if is_kept && !live.health.may_run() {
         finding = finding.help(Hint::new("start it").run(Flag::restart(member)));

@@ -12,9 +12,10 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::Verb;
 use crate::base::text::Text;
 use crate::cluster::member::{ClusterId, Health, MemberId};
-use crate::cluster::observation::{LastApply, Observation};
+use crate::cluster::observation::Observation;
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, Incident};
+use crate::diagnosis::unfinished::Traces;
 use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::evidence::recording::{Evidence, Recording};
@@ -23,7 +24,7 @@ use crate::report::aligned::bare;
 use crate::report::status::{by_cause, check_advice};
 use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
 use crate::report::{Depth, OUTPUT_VERSION, Status, code, counted};
-use crate::safety::{known_bugs_of, unfinished_apply};
+use crate::safety::known_bugs_of;
 use crate::topology::Topology;
 
 /// After this many lines, the first one has left a small terminal.
@@ -47,8 +48,7 @@ pub(crate) struct Checkup {
     pub findings: Vec<Finding>,
     /// What is worth knowing.
     pub warnings: Vec<Finding>,
-    #[serde(skip)]
-    pub last_apply: Option<LastApply>,
+
     /// Why members are down. Each has its finding above.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     causes: Vec<Incident>,
@@ -122,11 +122,11 @@ impl Checkup {
         findings.extend(notes.into_iter().cloned());
         let mut judged = seen.clone();
         judged.members.retain(|member| !explained.contains(&member.id));
-        findings.extend(diagnose(&judged).into_iter().chain(bugs).chain(unfinished_apply(live)));
+        findings.extend(diagnose(&judged).into_iter().chain(bugs));
         let subject = name.map_or_else(|| live.cluster_id.to_string(), str::to_owned);
         Self {
             cluster_id: Some(live.cluster_id),
-            last_apply: live.last_apply.clone(),
+
             standing: Some(live.standing()),
             ..Self::new(&subject, &live.observed_at, findings, seen)
         }
@@ -159,6 +159,14 @@ impl Checkup {
         let all = self.findings.iter_mut().chain(&mut self.warnings);
         evidence.sites().adapt_help(all.chain(self.unanswered.iter_mut().flatten()));
         Self { causes: incidents, hosts: Some(evidence), ..self }
+    }
+
+    pub(crate) fn add_unfinished(&mut self, traces: &Traces<'_>) {
+        if traces.is_problem() || (self.hosts.is_some() && traces.lacks_voter()) {
+            traces.report_in(&mut self.findings, Severity::Error);
+        } else {
+            traces.report_in(&mut self.warnings, Severity::Warning);
+        }
     }
 
     /// Plans each command that the helps offer.
@@ -199,7 +207,10 @@ impl Checkup {
         blocks.extend(self.problems().map(|problem| text::finding("Problem: ", problem)));
         match depth {
             Depth::Normal => {
-                blocks.push(self.warnings.iter().map(|note| in_one_line("Note: ", note)).collect());
+                let (apply, notes): (Vec<_>, Vec<_>) =
+                    self.warnings.iter().partition(|it| is_apply(it));
+                blocks.extend(apply.iter().map(|note| text::finding("Note: ", note)));
+                blocks.push(notes.iter().map(|note| in_one_line("Note: ", note)).collect());
             }
             Depth::Verbose => {
                 blocks.extend(self.warnings.iter().map(|note| text::finding("Note: ", note)));
@@ -232,7 +243,8 @@ impl Checkup {
     /// How many of the first problems are an outage. A full database is one for whoever has had the hosts read.
     fn incidents(&self) -> usize {
         let is_full = self.findings.first().is_some_and(|worst| worst.code == code::NO_SPACE);
-        self.causes.len().max(usize::from(is_full && self.hosts.is_some()))
+        let apply = usize::from(self.findings.first().is_some_and(is_apply));
+        apply + self.causes.len().max(usize::from(is_full && self.hosts.is_some()))
     }
 
     /// In an outage, only what is about its members competes with its causes for the screen. All else takes a line each,
@@ -241,9 +253,10 @@ impl Checkup {
         let causes = self.problems().take(self.incidents());
         blocks.extend(causes.map(|cause| text::finding("Problem: ", cause)));
         let is_about_outage = |finding: &&Finding| {
-            finding.message.words().any(|word| {
-                self.causes.iter().flat_map(|it| &it.members).any(|name| **name == *word)
-            })
+            is_apply(finding)
+                || finding.message.words().any(|word| {
+                    self.causes.iter().flat_map(|it| &it.members).any(|name| **name == *word)
+                })
         };
         let (related, others): (Vec<_>, Vec<_>) =
             self.problems().skip(self.incidents()).partition(is_about_outage);
@@ -263,9 +276,10 @@ impl Checkup {
 
     /// If the causes of a lost quorum are known, the headline says all that its finding would.
     fn problems(&self) -> impl Iterator<Item = &Finding> {
-        self.findings
-            .iter()
-            .filter(|it| self.causes.is_empty() || !code::NO_QUORUM.contains(&&*it.code))
+        self.findings.iter().filter(|it| {
+            (self.causes.is_empty() && !self.findings.first().is_some_and(is_apply))
+                || !code::NO_QUORUM.contains(&&*it.code)
+        })
     }
 
     /// What the members that are down mean for the cluster.
@@ -324,6 +338,10 @@ impl Checkup {
             format!("{}: {}", what.as_str(), reason.as_str()).into()
         })
     }
+}
+
+fn is_apply(finding: &Finding) -> bool {
+    finding.code == code::UNFINISHED_APPLY
 }
 
 fn joined(blocks: &[Vec<String>]) -> String {

@@ -106,7 +106,7 @@ pub(crate) fn action_line(plan: Option<&Document>, action: &Action) -> String {
 }
 
 /// `add m4; remove m1`
-fn change(plan: &Document) -> String {
+pub(crate) fn change(plan: &Document) -> String {
     match plan.purpose() {
         Purpose::Bootstrap => return "create the cluster".to_owned(),
         Purpose::Destroy => return "destroy the cluster".to_owned(),

@@ -12,6 +12,7 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::diagnosis::outage::{HostVerdict, Incident};
+use crate::diagnosis::unfinished::Traces;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
@@ -174,6 +175,22 @@ impl Status {
         self.findings.extend(causes);
     }
 
+    /// Drops the guesses about the members that an unfinished apply left down.
+    pub(crate) fn discount(&mut self, traces: &Traces<'_>) {
+        let guesses: Vec<_> = traces.left_down().map(|it| down(&self.live, it).message).collect();
+        self.findings.retain(|it| !guesses.contains(&it.message));
+        self.warnings.retain(|it| it.code != code::OTHER_MEMBERS || !traces.is_unfinished());
+    }
+
+    pub(crate) fn add_unfinished(&mut self, traces: &Traces<'_>) {
+        self.discount(traces);
+        let found = if traces.is_problem() { &mut self.findings } else { &mut self.warnings };
+        traces.report_in(
+            found,
+            if traces.is_restore() { Severity::Error } else { Severity::Warning },
+        );
+    }
+
     pub(crate) fn report(&self) -> Report {
         let (live, findings) = (&self.live, by_cause(&self.live, &self.findings));
         let cluster = &self.name.clone().unwrap_or_else(|| live.cluster_id.to_string());
@@ -182,7 +199,10 @@ impl Status {
             ("id", live.cluster_id.into()),
             ("seen", (&live.observed_at).into()),
         ];
-        let unfinished = unfinished_apply(live).map(|apply| apply.message).into_iter();
+        let is_new =
+            |it: &Finding| findings.iter().chain(&self.warnings).all(|own| own.code != it.code);
+        let unfinished =
+            unfinished_apply(live).filter(is_new).map(|apply| apply.message).into_iter();
         let strangers = live.strangers.keys();
         let strangers =
             strangers.map(|url| format!("{} leads to {}.", code(url), live.stranger(url)).into());

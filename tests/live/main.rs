@@ -51,6 +51,7 @@ mod soak;
 mod stalled_learners;
 mod starts;
 mod status;
+mod unfinished;
 mod upgrades;
 mod upkeep;
 

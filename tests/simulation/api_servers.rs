@@ -65,7 +65,7 @@ fn an_api_server_that_stays_unready_stops_the_change_until_a_help_is_followed() 
 #[test]
 fn backing_out_of_a_restore_starts_the_api_servers() {
     let printed = last_output(&format!(
-        "{CLUSTER}\nbackup\nrecover --backup --allow-outage ! kill after job 5\nrecover"
+        "{CLUSTER}\nbackup\nrecover --backup --allow-outage --until 2\nrecover"
     ));
     for host in 1..=3 {
         assert!(
@@ -79,7 +79,7 @@ fn backing_out_of_a_restore_starts_the_api_servers() {
 #[test]
 fn an_api_server_stays_stopped_while_its_member_is_down() {
     let printed = last_output(&format!(
-        "{CLUSTER}\nbackup\nrecover --backup --allow-outage ! kill after job 5\ndelete-data 1\nrecover"
+        "{CLUSTER}\nbackup\nrecover --backup --allow-outage --until 2\ndelete-data 1\nrecover"
     ));
     assert!(printed.contains("started the API server on `10.0.0.2`"), "{printed}");
     assert!(printed.contains("`10.0.0.1` is still stopped"), "{printed}");

@@ -95,6 +95,22 @@ pub(crate) const NOT_BACK: &str = "E0565";
 pub(crate) const NO_SPARE_VOTER: &str = "W0301";
 /// The last apply has not finished.
 pub(crate) const UNFINISHED_APPLY: &str = "W0420";
+/// An unfinished recovery has stopped an API server.
+pub(crate) const API_SERVER_STOPPED: &str = "W0571";
+/// The cluster has a different id than the file.
+pub(crate) const OTHER_CLUSTER_ID: &str = "E0201";
+/// What a half-done restore, or the outage of a plan, looks like to the other checks.
+pub(crate) const SYMPTOMS_OF_AN_APPLY: [&str; 7] = [
+    QUORUM_LOST,
+    QUORUM_UNSEEN,
+    NO_ANSWER,
+    MAY_HAVE_QUORUM,
+    OTHER_CLUSTER_ID,
+    API_SERVER_STOPPED,
+    MIXED_DATA,
+];
+/// A member does not serve.
+pub(crate) const MEMBER_DOWN: &str = "W0305";
 /// The members differ from the file.
 pub(crate) const OTHER_MEMBERS: &str = "W0742";
 /// The cluster has a leader, but too few voters serve reads in time.

@@ -146,7 +146,7 @@ impl<'a> Remedies<'a> {
     fn described(&self, group: &Faults<'_>) -> Option<Incident> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
-        let mut finding = Finding::problem("W0305", first.headline(&members));
+        let mut finding = Finding::problem(code::MEMBER_DOWN, first.headline(&members));
         let mut also = Vec::new();
         for (other, fault) in group {
             let same =

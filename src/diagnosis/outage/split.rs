@@ -3,7 +3,7 @@
 
 use super::remedy::{Faults, Remedies, Remedy};
 use super::{Fault, Incident, Outage, Place};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Hint, Order};
 use crate::cluster::member::Name;
 use crate::diagnosis::listed;
@@ -52,7 +52,8 @@ impl<'a> Outage<'a> {
             Some(place.at_host(&format!("`force-new-cluster` is set in `{file}`")))
         });
         let evidence = strangers.iter().filter_map(|(_, fault)| fault.evidence.first().cloned());
-        let mut finding = Finding::problem("W0305", message).details(forced).details(evidence);
+        let mut finding =
+            Finding::problem(code::MEMBER_DOWN, message).details(forced).details(evidence);
 
         let is_contained = ours.places.iter().all(|place| {
             !place.site.may_have_own_writes(&theirs.sites(), &self.sites(), &self.members)
@@ -114,7 +115,8 @@ impl<'a> Outage<'a> {
         let outage = other.as_ref().unwrap_or(self);
         let mut faults = other_faults.unwrap_or_else(|| faults.to_vec());
         faults.retain(|(_, fault)| !fault.is_vague());
-        let mut way = Remedies::new(outage, &faults).as_one(Finding::problem("W0305", ""));
+        let mut way =
+            Remedies::new(outage, &faults).as_one(Finding::problem(code::MEMBER_DOWN, ""));
         let id =
             outage.cluster.filter(|id| self.file.topology.cluster.id.is_some_and(|it| it != *id));
         let edit = id.filter(|_| self.file.exists).map(|id| {

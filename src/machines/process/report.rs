@@ -89,8 +89,10 @@ fn read_headers(path: &str) -> DataDirectory {
         File::open(first.ok_or(io::ErrorKind::NotFound)?)?.take(16 << 10).read_to_end(&mut head)?;
         io::Result::Ok(head)
     };
-    let data =
-        DataDirectory { path: path.to_owned(), real_path: path.to_owned(), ..<_>::default() };
+    let names = fs::read_dir(path).into_iter().flatten().flatten();
+    let names = names.filter_map(|entry| entry.file_name().into_string().ok());
+    let aside = names.filter(|name| name.starts_with("member.")).collect();
+    let data = DataDirectory { path: path.into(), real_path: path.into(), aside, ..<_>::default() };
     match head() {
         Ok(head) => {
             let data = with_log(data, &head);

@@ -136,8 +136,13 @@ impl Status {
 
     /// The findings that neither the standing nor a member's health expresses.
     pub(super) fn disturbances(&self) -> impl Iterator<Item = &Finding> {
-        const ABOUT_HEALTH: [&str; 5] =
-            [code::QUORUM_LOST, code::QUORUM_UNSEEN, code::VOTERS_APART, "W0305", code::OVERLOADED];
+        const ABOUT_HEALTH: [&str; 5] = [
+            code::QUORUM_LOST,
+            code::QUORUM_UNSEEN,
+            code::VOTERS_APART,
+            code::MEMBER_DOWN,
+            code::OVERLOADED,
+        ];
         self.findings.iter().filter(|finding| !ABOUT_HEALTH.contains(&&*finding.code))
     }
 }

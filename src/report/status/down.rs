@@ -1,6 +1,6 @@
 //! The findings about members that do not serve. JSON has one for each member, and people read one for each cause.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint, Members, NEW_HOST, Verb};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -13,7 +13,8 @@ pub(super) const fn is_down(member: &LiveMember) -> bool {
 }
 
 pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
-    let mut finding = Finding::warning("W0305", format!("{member} is {}", condition(member)));
+    let mut finding =
+        Finding::warning(code::MEMBER_DOWN, format!("{member} is {}", condition(member)));
     finding.details.extend(member.reason.clone());
     // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
     let plan = |flag| Verb::Plan.with([flag]);
