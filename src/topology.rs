@@ -37,7 +37,9 @@ use crate::cluster::observation::{LiveMember, Observation};
 pub(crate) use access::SshAccess;
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use hooks::{Hook, Hooks};
-pub(crate) use load::{Contents, TopologyFile, errors_in, load_file, load_values, not_a_cluster};
+pub(crate) use load::{
+    Contents, TopologyFile, check_policy, errors_in, load_file, load_values, not_a_cluster,
+};
 pub use load::{Loaded, load};
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use older_keys::ExtraPolicy;

@@ -38,6 +38,7 @@ use crate::machines::Machines;
 use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
+use crate::topology::check_policy;
 
 use conclusion::{conclude, print_new_cluster_id, reservation};
 use confirmation::{check_can_ask, check_was_confirmed, confirm};
@@ -90,7 +91,7 @@ fn read_input(args: &Apply, console: Console) -> Result<(Wanted, Input), Vec<Fin
         return Ok((Wanted::of_plan(&plan)?, Input::SavedPlan(plan.into())));
     }
     let wanted = file::topology(args.file.first().map_or("-".as_ref(), PathBuf::as_path))?;
-    wanted.check_policy()?;
+    check_policy(&wanted.warnings)?;
     let request = request(&wanted, &args.requests, args.hosts);
     Ok((wanted, Input::File(request.into())))
 }

@@ -45,18 +45,9 @@ pub(super) struct Wanted {
     pub(super) hooks: Hooks,
     pub(super) access: SshAccess,
     pub(super) warnings: Vec<Finding>,
-    policy_errors: Vec<Finding>,
 }
 
 impl Wanted {
-    /// Only `plan`, `apply` and `validate` refuse a file whose voters violate its `policy`.
-    pub(super) fn check_policy(&self) -> Result<(), Vec<Finding>> {
-        if self.policy_errors.is_empty() {
-            return Ok(());
-        }
-        Err([&self.policy_errors[..], &self.warnings].concat())
-    }
-
     /// The base of the file's relative paths. It is absolute, because programs may run in another folder.
     pub(super) fn folder(&self) -> PathBuf {
         let file = absolute(&self.source.file).unwrap_or_default();
@@ -123,20 +114,10 @@ impl Wanted {
                 .help("put the plan's topology file at that path: only its secrets are read"));
         }
         // A saved plan has these among its requirements.
-        let (extra_policy, hooks, policy_errors) = Default::default();
+        let (extra_policy, hooks) = Default::default();
         let (text_digest, warnings) = (source.sha256.clone(), Vec::from_iter(changed));
         let access = plan.requires().ssh_access.clone();
-        Ok(Self {
-            source,
-            text_digest,
-            topology,
-            secrets,
-            extra_policy,
-            hooks,
-            access,
-            warnings,
-            policy_errors,
-        })
+        Ok(Self { source, text_digest, topology, secrets, extra_policy, hooks, access, warnings })
     }
 }
 
@@ -199,7 +180,7 @@ fn parse_contents(
             .help(format!("show it, or apply it: `etcdplan show {plan}`, `etcdplan apply {plan}`"))
             .into());
     }
-    let TopologyFile { mut topology, extra_policy, hooks, access, warnings, policy_errors } =
+    let TopologyFile { mut topology, extra_policy, hooks, access, warnings } =
         match topology::load_file(file, bytes, extended)? {
             Contents::Cluster(cluster) => cluster,
             Contents::Shared { warnings } => return Ok(Contents::Shared { warnings }),
@@ -224,7 +205,6 @@ fn parse_contents(
         hooks,
         access,
         warnings,
-        policy_errors,
     }))
 }
 

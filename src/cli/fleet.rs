@@ -63,7 +63,7 @@ impl Fleet {
     pub(super) fn for_change(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::read(paths, is_recursive)?;
         for file in &mut fleet.files {
-            if let Ok(Err(errors)) = file.wanted().map(Wanted::check_policy) {
+            if let Ok(Err(errors)) = file.wanted().map(|it| topology::check_policy(&it.warnings)) {
                 file.contents = Err(errors);
             }
         }

@@ -36,18 +36,19 @@ pub(crate) struct TopologyFile {
     pub(crate) extra_policy: ExtraPolicy,
     pub(crate) hooks: Hooks,
     pub(crate) access: SshAccess,
+    /// They include violations of [`VOTER_POLICY`], which block a change, but no command that only reads or recovers.
     pub(crate) warnings: Vec<Finding>,
-    /// How the voters violate the file's `policy`. That blocks a change, but no command that only reads or recovers.
-    pub(crate) policy_errors: Vec<Finding>,
 }
 
 impl TopologyFile {
     fn within_policy(self) -> Result<Self, Vec<Finding>> {
-        if self.policy_errors.is_empty() {
-            return Ok(self);
-        }
-        Err(in_order([self.policy_errors, self.warnings].concat()))
+        check_policy(&self.warnings).map(|()| self)
     }
+}
+
+pub(crate) fn check_policy(findings: &[Finding]) -> Result<(), Vec<Finding>> {
+    let is_violated = findings.iter().any(|finding| finding.severity != Severity::Warning);
+    if is_violated { Err(findings.to_vec()) } else { Ok(()) }
 }
 
 /// What a valid file describes.
@@ -89,7 +90,7 @@ impl SharedFiles for NoFiles {
 ///
 /// Everything that is wrong with it, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
-    let TopologyFile { topology, extra_policy, hooks, access, mut warnings, .. } =
+    let TopologyFile { topology, extra_policy, hooks, access, mut warnings } =
         load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()?;
     let mut warn = |message| warnings.push(Finding::warning("W0205", message));
     if extra_policy.removes_failed_joins {
@@ -192,10 +193,9 @@ pub(crate) fn errors_in(topology: &Topology) -> Vec<Finding> {
 fn without_locations(
     mut read: Result<TopologyFile, Vec<Finding>>,
 ) -> Result<TopologyFile, Vec<Finding>> {
-    let clear = |finding: &mut Finding| finding.at.clear();
-    match &mut read {
-        Ok(file) => file.warnings.iter_mut().chain(&mut file.policy_errors).for_each(clear),
-        Err(list) => list.iter_mut().for_each(clear),
+    let (Ok(TopologyFile { warnings: list, .. }) | Err(list)) = &mut read;
+    for finding in list {
+        finding.at.clear();
     }
     read
 }
@@ -206,13 +206,12 @@ fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, 
     let hooks = hooks::take(&mut values, &mut findings);
     let access = access::take(&mut values, &mut findings);
     let topology = read(values, &access, &mut findings);
-    let is_warning = |finding: &Finding| finding.severity == Severity::Warning;
-    let is_usable =
-        findings.list.iter().all(|it| is_warning(it) || VOTER_POLICY.contains(&&*it.code));
+    let blocks =
+        |it: &Finding| it.severity != Severity::Warning && !VOTER_POLICY.contains(&&*it.code);
+    let topology = topology.filter(|_| !findings.list.iter().any(blocks));
     let list = in_order(findings.list);
-    let Some(topology) = topology.filter(|_| is_usable) else { return Err(list) };
-    let (warnings, policy_errors) = list.into_iter().partition(is_warning);
-    Ok(TopologyFile { topology, extra_policy, hooks, access, warnings, policy_errors })
+    let Some(topology) = topology else { return Err(list) };
+    Ok(TopologyFile { topology, extra_policy, hooks, access, warnings: list })
 }
 
 /// The findings in the order of the text. If there are too many, warnings are left out first.
