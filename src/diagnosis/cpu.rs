@@ -55,15 +55,15 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
 }
 
 /// Whether slow requests are the cause of a lack of CPU, and not its result: on average, each takes 10 ms of CPU time.
-pub(super) fn is_saturated_by_requests(seen: &Examination, member: &ExaminedMember) -> bool {
-    member.process.as_ref().is_some_and(|process| {
-        let load = process.per_second;
-        let requests = load.reads + load.writes + load.watch_events;
-        requests > 0
-            && process.cpu_percent >= Some(IDLE + requests)
-            && !has_costly_logins(process)
-            && (uses_all_cores(process) || is_uneven(process) || is_stalled(seen, member))
-    }) && slow_requests(member).is_some()
+pub(super) fn is_saturated(seen: &Examination, member: &ExaminedMember) -> bool {
+    let Some(process) = &member.process else { return false };
+    let load = process.per_second;
+    let requests = load.reads + load.writes + load.watch_events;
+    requests > 0
+        && process.cpu_percent >= Some(IDLE + requests)
+        && !has_costly_logins(process)
+        && (uses_all_cores(process) || is_uneven(process) || is_stalled(seen, member))
+        && slow_requests(member).is_some()
 }
 
 fn slow_requests(member: &ExaminedMember) -> Option<String> {
@@ -75,7 +75,7 @@ fn slow_requests(member: &ExaminedMember) -> Option<String> {
 
 fn expensive_requests(seen: &Examination) -> Option<Finding> {
     let Affected { members, names, evidence } = Affected::find(seen.processes(), |member, _| {
-        slow_requests(member).filter(|_| is_saturated_by_requests(seen, member))
+        slow_requests(member).filter(|_| is_saturated(seen, member))
     })?;
     let message = format!("expensive requests use all the CPU that etcd gets on {names}");
     let finding = Finding::problem("W0714", message).details(evidence);
@@ -86,9 +86,7 @@ fn expensive_requests(seen: &Examination) -> Option<Finding> {
 
 /// The processes whose own load does not explain late answers.
 fn unsaturated(seen: &Examination) -> impl Iterator<Item = (&ExaminedMember, &Process)> {
-    seen.processes().filter(|(member, process)| {
-        !uses_all_cores(process) && !is_saturated_by_requests(seen, member)
-    })
+    seen.processes().filter(|(it, own)| !uses_all_cores(own) && !is_saturated(seen, it))
 }
 
 pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
@@ -122,9 +120,7 @@ fn is_network_path_reliable(seen: &Examination, process: &Process) -> bool {
 /// Whether a problem with the CPU is reported for this member.
 pub(super) fn lacks_cpu(seen: &Examination, member: &ExaminedMember) -> bool {
     let is_busy = |process: &Process| uses_all_cores(process) || has_costly_logins(process);
-    is_stalled(seen, member)
-        || is_saturated_by_requests(seen, member)
-        || member.process.as_ref().is_some_and(is_busy)
+    is_stalled(seen, member) || is_saturated(seen, member) || member.process.iter().any(is_busy)
 }
 
 /// Whether its answers are even enough to measure a link with.
@@ -264,12 +260,9 @@ fn high_use(seen: &Examination) -> Option<Finding> {
     let is_urgent = seen.processes().any(|(_, process)| uses_all_cores(process));
     let Affected { members, names, evidence } =
         Affected::find(seen.processes(), |member, process| {
-            let is_high = if is_urgent {
-                uses_all_cores(process)
-            } else {
-                process.cpu_percent >= Some(BUSY) && !is_stalled(seen, member)
-            };
-            let is_explained = has_costly_logins(process) || is_saturated_by_requests(seen, member);
+            let is_busy = process.cpu_percent >= Some(BUSY) && !is_stalled(seen, member);
+            let is_high = if is_urgent { uses_all_cores(process) } else { is_busy };
+            let is_explained = has_costly_logins(process) || is_saturated(seen, member);
             work(member).filter(|_| is_high && !is_explained)
         })?;
     let processes = members.iter().filter_map(|member| member.process.as_ref());

@@ -108,7 +108,7 @@ fn failed_proposals(seen: &Examination) -> Option<Finding> {
 
 fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
     let members = seen.speeds().filter(|(member, _)| has_cause(seen, member) == is_symptom);
-    let members = members.filter(|(member, _)| !cpu::is_saturated_by_requests(seen, member));
+    let members = members.filter(|(member, _)| !cpu::is_saturated(seen, member));
     let affected = Affected::find(members, |member, speed| {
         let (slow, of_clients) = (&speed.slow_applies, slow_applies_of_clients(seen, member)?);
         is_lasting(slow, of_clients).then(|| {
