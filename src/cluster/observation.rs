@@ -400,6 +400,20 @@ impl From<AlarmKind> for Disturbance {
 }
 
 impl LiveMember {
+    /// Whether a peer that started on a copy of its data has overwritten its name and client URLs. Only a restart
+    /// publishes its own again.
+    pub(crate) fn is_impersonated(&self, members: &[Self]) -> bool {
+        let is_at_home = |member: &Self| member.client_urls.shares_host(&member.peer_urls);
+        let is_twin = |it: &&Self| it.name == self.name && it.client_urls == self.client_urls;
+        !is_at_home(self) && members.iter().filter(is_twin).any(is_at_home)
+    }
+
+    /// Whether only that copy has answered.
+    pub(crate) fn answers_as_copy(&self, members: &[Self]) -> bool {
+        self.is_impersonated(members)
+            && self.endpoint.iter().any(|url| self.client_urls.contains(url))
+    }
+
     /// Whether it counts as dead only because it sends nothing to the leader. That is enough to replace it, but it may
     /// be running behind a broken network, so its data is never deleted or moved.
     pub(crate) fn is_silent(&self) -> bool {

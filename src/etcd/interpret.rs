@@ -140,8 +140,10 @@ impl<'a> ClusterView<'a> {
             |answer: &Answer| listed.iter().any(|member| member.id == answer.from.member_id);
         let mut answered: Vec<_> = ours().filter(|(_, answer)| is_listed(answer)).collect();
         // Prefer a URL that exactly one member advertises. Any other may reach a different member next time.
+        // At a URL that several advertise, a copy of the member may answer.
         answered.sort_by_key(|(url, _)| {
-            listed.iter().filter(|member| advertises(member, url)).count() == 1
+            let owners = listed.iter().filter(|member| advertises(member, url)).count();
+            (owners == 1, owners == 0)
         });
         let id = |answer: &Answer| MemberId(answer.from.member_id);
         let mut view = Self {

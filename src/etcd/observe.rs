@@ -53,7 +53,13 @@ impl Cluster {
             self.ask_undecided(&mut answers).await;
         }
         answers.traffic = self.state().traffic.clone();
-        let seen = interpret::observation(&answers);
+        let mut seen = interpret::observation(&answers);
+        let mut hidden = seen.as_ref().map(urls_of_impersonated).unwrap_or_default();
+        hidden.retain(|url| !answers.clients.contains_key(url));
+        if !hidden.is_empty() {
+            answers.clients.extend(self.ask_all(hidden).await);
+            seen = interpret::observation(&answers);
+        }
         log_dropped(&answers, seen.as_ref().ok());
         self.remember(&answers, seen.as_ref().ok());
         seen.map(|seen| Observation { observed_at, ..seen })
@@ -223,4 +229,10 @@ fn databases(answers: &Answers, seen: &Observation) -> Databases {
 fn endpoints(member: &LiveMember) -> Vec<Url> {
     let advertised = || member.client_urls.iter().cloned().collect();
     member.endpoint.clone().map_or_else(advertised, |endpoint| vec![endpoint])
+}
+
+/// The likely client URLs of the members that are listed with those of a peer.
+fn urls_of_impersonated(live: &Observation) -> BTreeSet<Url> {
+    let all = live.members.iter().filter(|member| member.is_impersonated(&live.members));
+    all.filter_map(|it| Some(it.client_urls.first()?.on_host(it.peer_urls.first_host()))).collect()
 }

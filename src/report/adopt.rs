@@ -66,12 +66,15 @@ pub(crate) fn topology_file(
         file.warnings.push(Finding::warning("W0602", source).detail(doubt));
     }
     file.line("members:");
-    let mut members: Vec<_> = live.members.iter().collect();
-    members.sort_by_key(|member| (member.name.is_none(), &member.name, member.id));
-    for member in members {
+    let mut members = live.members.clone();
+    for member in members.iter_mut().filter(|member| member.is_impersonated(&live.members)) {
+        (member.name, member.client_urls) = <_>::default();
+    }
+    members.sort_by_key(|member| (member.name.is_none(), member.name.clone(), member.id));
+    for member in &members {
         let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
         let settings = &facts.and_then(HostFacts::settings).unwrap_or_default();
-        file.member(Unpublished { member, listed: &live.members, settings });
+        file.member(Unpublished { member, listed: &members, settings });
         file.host(member, route, hosts, &recorded, &offered);
     }
     (file.text, file.warnings)
@@ -182,6 +185,7 @@ impl File {
         if Some(&name) != known_name.as_ref() {
             guesses.push(match &known_name {
                 Some(name) => format!("its name `{name}` is invalid or already in use"),
+                None if member.endpoint.is_some() => "it has a peer's name".to_owned(),
                 None => "it has never started, so it has no name".to_owned(),
             });
         }
@@ -212,7 +216,7 @@ impl File {
         self.line(&format!("  - name: {}", scalar(&name)));
         self.line(&format!("    peerURLs: {}", list(&peers)));
         self.line(&format!("    clientURLs: {}", list(&clients)));
-        if member.role == Role::Learner && member.name.is_some() {
+        if member.role == Role::Learner && (member.name.is_some() || member.endpoint.is_some()) {
             self.line("    role: learner");
         }
         // Without a name or a peer URL, only the id identifies the member.

@@ -34,8 +34,11 @@ impl StoredMembers {
         let by_name = self.in_settings().into_iter().find(|own| own.name == name);
         let own = by_name.or(in_database.cloned())?;
         let advertised = advertised_client_urls(&self.settings);
+        // The data may be a copy of a peer's.
+        let at_url =
+            in_database.and(self.in_database.iter().find(|it| it.peer_urls == own.peer_urls));
         Some(LiveMember {
-            id: self.owner.map_or(own.id, |owner| owner.member),
+            id: at_url.map(|it| it.id).or(self.owner.map(|it| it.member)).unwrap_or(own.id),
             name: name.or(own.name),
             client_urls: if advertised.is_empty() { own.client_urls } else { advertised },
             ..own

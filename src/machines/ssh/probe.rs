@@ -139,7 +139,8 @@ async fn probe_all(
             first_round.add(inventory, targets);
         }
     }
-    let serves = |member: &LiveMember| member.health == Health::Healthy;
+    let serves =
+        |it: &LiveMember| it.health == Health::Healthy && !it.answers_as_copy(&live.members);
     let rounds = targets.values().zip(inventories).map(async |(targets, mut inventory)| {
         let (mut reports, mut templates) = (Vec::new(), BTreeMap::new());
         for target in targets {

@@ -179,6 +179,11 @@ impl Gateway {
         let name = |member: &LiveMember| member.name.as_deref().unwrap_or_default().to_owned();
         let aliases = members.iter().map(async |member| {
             let LiveMember { peer_urls, client_urls, .. } = member;
+            if member.is_impersonated(members) {
+                let alias = self.login.alias("", peer_urls.first_host(), &name(own)).await?;
+                self.tunnels.add_host(&alias, peer_urls);
+                return Some((member.id, alias));
+            }
             let is_own = peer_urls.shares_any(&own.peer_urls)
                 || (member.name == own.name && client_urls.shares_any(&own.client_urls));
             let alias = if is_own {
