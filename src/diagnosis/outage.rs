@@ -12,6 +12,7 @@ mod place;
 mod prospect;
 mod remedy;
 mod split;
+mod unused_data;
 
 use serde::{Deserialize, Serialize};
 
@@ -79,7 +80,7 @@ impl HostEvidence {
     }
 
     pub(crate) fn verdict(&self, file: PlanInput<'_>) -> HostVerdict {
-        let evidence = self.with_unread_joins(file.topology);
+        let evidence = self.with_unread_joins(file.topology).without_copies();
         let outage = Outage::new(&evidence, file);
         let (faults, waiting) = outage.faults();
         let known = faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != Cause::Unknown);
@@ -102,12 +103,28 @@ impl HostEvidence {
         risks.splice(0..0, outage.foreign_members());
         risks.splice(0..0, self.sites().api_certificates());
         risks.extend(outage.rejected_clients());
-        let incidents = if faults.is_empty() {
+        let mut incidents = if faults.is_empty() {
             Vec::new()
         } else {
             Remedies::new(&outage, &faults).incidents()
         };
+        incidents.splice(0..0, outage.unused_data());
         HostVerdict { incidents, has_a_cause, explained, risks }
+    }
+
+    /// A copy must stop, so no remedy may count on its vote.
+    fn without_copies(mut self) -> Self {
+        let Some(live) = &mut self.live else { return self };
+        let (listed, had_quorum) = (live.members.clone(), live.standing().has_quorum());
+        for member in live.members.iter_mut().filter(|it| it.answers_as_copy(&listed)) {
+            (member.health, member.endpoint, member.connected) = (Health::Dead, None, false);
+        }
+        if had_quorum && !live.standing().has_quorum() {
+            live.leader = None;
+            let healthy = live.members.iter_mut().filter(|it| it.health == Health::Healthy);
+            healthy.for_each(|member| member.health = Health::Leaderless);
+        }
+        self
     }
 
     /// If no member answers, only the hosts of the file are read. A member that was added elsewhere has a vote all the same.
@@ -252,8 +269,10 @@ impl<'a> Outage<'a> {
         let mut waiting = Vec::new();
         // Without a quorum every member that runs complains of the others, and so do both ends of a broken link.
         let is_apart = faults.iter().any(|(_, it)| it.runs && it.cause == Cause::Certificates);
-        if (!self.has_quorum() || is_apart) && faults.iter().any(|(_, fault)| !fault.is_vague()) {
-            waiting.extend(faults.extract_if(.., |(_, fault)| fault.is_vague()));
+        // A start that waits for a quorum also times out.
+        let waits = |it: &Fault| it.is_vague() || (it.runs && it.cause == Cause::StartTimeout);
+        if (!self.has_quorum() || is_apart) && faults.iter().any(|(_, fault)| !waits(fault)) {
+            waiting.extend(faults.extract_if(.., |(_, fault)| waits(fault)));
         }
         (faults, waiting)
     }
@@ -284,7 +303,18 @@ impl<'a> Outage<'a> {
             let is_forced = |other: &Place<'_>| other.seen.is_some_and(|(it, _)| it.is_forced());
             self.places.iter().any(|other| other.site.has_removed(place.site) || is_forced(other))
         };
+        let is_copied = place.member.iter().any(|member| member.is_impersonated(&self.members));
         match fault.cause {
+            // It panics if the leader takes the copy's log for its own. A new leader has forgotten that.
+            Cause::Stopped | Cause::Unknown | Cause::MissingData | Cause::DamagedData
+                if is_copied
+                    && !fault.runs
+                    && !self.has_quorum()
+                    && self.on_host(place)?.certain_obstacles().next().is_none() =>
+            {
+                let why = "a copy of its data has voted in its place; without that copy, writes pause until it starts";
+                fault = Fault::new(Cause::Stopped, vec![why.into()]);
+            }
             // Its log repeats what a member that has left the cluster told it.
             Cause::Removed if was_forced_out() => fault.cause = Cause::Stopped,
             // The name of a host that is gone may have gone with it.

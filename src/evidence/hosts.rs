@@ -39,7 +39,7 @@ pub(crate) use facts::{
     LocationField, Owner, Relocation, RunningEtcd,
 };
 pub use last_start::HostReport;
-pub(crate) use last_start::{LastStart, OpenFiles, RunState};
+pub(crate) use last_start::{LastStart, OpenFiles, RunState, UnusedData};
 pub(crate) use readiness::{
     FileState, KeyPair, Listener, Reach, Readiness, RejectedSettings, image_version,
 };

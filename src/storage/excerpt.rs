@@ -45,7 +45,7 @@ pub(crate) struct Write {
 }
 
 impl Write {
-    pub(super) fn revision(&self) -> u64 {
+    pub(crate) fn revision(&self) -> u64 {
         self.position.first_chunk().copied().map(u64::from_be_bytes).unwrap_or_default()
     }
 }
@@ -122,13 +122,13 @@ impl DatabaseExcerpt {
         })
     }
 
-    pub(super) fn last_write(&self) -> Option<Write> {
+    pub(crate) fn last_write(&self) -> Option<Write> {
         let database = BoltDatabase::from_file(&self.file).ok().filter(|_| !self.has_changed)?;
         write(&database, database.last_key(b"key")?)
     }
 
     /// The write that this database has at the revision of another one.
-    pub(super) fn write_at(&self, other: &Write) -> Option<Write> {
+    pub(crate) fn write_at(&self, other: &Write) -> Option<Write> {
         write(&BoltDatabase::from_file(&self.file).ok()?, other.position.clone())
     }
 }

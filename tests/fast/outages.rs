@@ -253,3 +253,26 @@ fn members_of_another_cluster_need_no_entry() {
         assert!(!problems(&evidence).contains("W0790"));
     }
 }
+
+#[test]
+fn an_old_copy_of_the_same_history_is_no_problem() {
+    let mut evidence = recorded("debian.data-dir-changed");
+    for report in evidence["evidence"]["reports"].as_array_mut().unwrap() {
+        report["lastStart"]["unusedData"][0]["hasOtherHistory"] = false.into();
+    }
+    assert_eq!(problems(&evidence), "");
+}
+
+#[test]
+fn a_start_timeout_matters_for_a_reboot_and_hides_no_other_cause() {
+    let with_timeout = |incident, host: usize| {
+        let mut evidence = recorded(incident);
+        evidence["evidence"]["reports"][host - 1]["lastStart"]["exceededTimeout"] = "90s".into();
+        problems(&evidence)
+    };
+    let serving = with_timeout("debian.stopped", 1);
+    assert!(serving.contains("a reboot, because of systemd's start timeout"), "{serving}");
+    for incident in ["debian.firewall", "debian.typo", "debian.damaged-log"] {
+        assert_eq!(with_timeout(incident, 2), problems(&recorded(incident)));
+    }
+}

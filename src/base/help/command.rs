@@ -16,6 +16,7 @@ pub(crate) enum Verb {
     Apply,
     Recover,
     Doctor,
+    Backup,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, strum::Display)]

@@ -105,6 +105,7 @@ impl From<Obstacle> for Fault {
 pub(super) const fn because(cause: Cause) -> &'static str {
     match cause {
         Cause::Supervisor => "because of its supervisor",
+        Cause::StartTimeout => "because of systemd's start timeout",
         Cause::Settings => "because a setting is invalid",
         Cause::Program => "because of the installed etcd",
         Cause::Rights => "because permission is denied",

@@ -43,6 +43,11 @@ impl MemberOnHost<'_> {
         let runs = !self.last_start.state.has_ended();
         let by_facts = if runs { self.process_fault() } else { self.start_fault() };
         let mut fault = by_facts.unwrap_or_else(|| self.with_other_version(self.by_last_start()));
+        let is_unexplained = matches!(fault.cause, Cause::Stopped | Cause::Killed | Cause::Unknown);
+        let timeout = self.start_timeout().filter(|_| !self.last_start.log.is_fatal);
+        if let Some(timeout) = timeout.filter(|_| is_unexplained) {
+            return Fault { runs, ..timeout.into() };
+        }
         let last_words = describe_last_exit(self.facts, self.last_start, fault.cause);
         fault.evidence.extend(last_words.iter().map(|line| self.at_host(line)));
         Fault { runs, ..fault }
@@ -146,7 +151,8 @@ impl MemberOnHost<'_> {
             Cause::Mount => lacks_data,
             Cause::Unsupported => false,
             Cause::MissingData if self.facts.data.is_guess => false,
-            // No firewall makes etcd exit.
+            // No firewall makes etcd exit, but systemd ends a start that waits for its peers.
+            Cause::Network if self.last_start.exceeded_timeout.is_some() => obstacle.is_certain(),
             Cause::Network => obstacle.is_certain() && self.last_start.state == RunState::Stopped,
             _ => obstacle.is_certain(),
         });

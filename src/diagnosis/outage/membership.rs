@@ -8,7 +8,7 @@ use crate::base::finding::Finding;
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls};
-use crate::cluster::member::{Health, MemberId, Role};
+use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
 use crate::evidence::hosts::{
@@ -134,14 +134,14 @@ impl Outage<'_> {
     }
 
     /// The member whose data this host has, if that member also has it on its own host.
-    fn original(&self, place: &Place<'_>, owner: MemberId) -> Option<&LiveMember> {
+    fn original(&self, place: &Place<'_>, owner: MemberId) -> Option<&Name> {
         let is_home = |other: &&Place<'_>| {
             !other.site.is_same_place_as(place.site)
                 && other.member.as_ref().is_some_and(|member| member.id == owner)
                 && other.site.owner().is_some_and(|it| it.member == owner)
         };
         let is_copy = place.member.as_ref().is_none_or(|member| member.id != owner);
-        self.places.iter().find(is_home).filter(|_| is_copy)?.member.as_ref()
+        Some(&self.places.iter().find(is_home).filter(|_| is_copy)?.name)
     }
 
     /// Somebody has started etcd for this cluster without `member add`. A typo in that command is told at the member

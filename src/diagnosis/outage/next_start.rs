@@ -4,6 +4,7 @@ use super::fault::because;
 use super::{MemberOnHost, Outage, Place};
 use crate::base::amount::Size;
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::diagnosis::listed;
 use crate::evidence::hosts::{Reach, unchecked};
@@ -61,6 +62,7 @@ impl Outage<'_> {
 
     /// A tunnel ends on the member's own host, and so passes no firewall. One that shuts all peers out is on purpose.
     fn closed_client_port(&self, place: &Place<'_>) -> Option<Finding> {
+        place.member.as_ref().filter(|member| !member.is_impersonated(&self.members))?;
         let attempts = |to: &Place<'_>| -> Vec<&Reach> {
             let url = to.member.as_ref().and_then(|member| member.client_urls.first());
             let hosts = self.places.iter().filter_map(|from| Some(&from.seen?.0.readiness.reach));
@@ -93,7 +95,23 @@ impl MemberOnHost<'_> {
         for obstacle in found.iter_mut().filter(|_| is_hidden) {
             obstacle.cause = Cause::Unsupported;
         }
+        found.extend(self.start_timeout());
         found
+    }
+
+    pub(super) fn start_timeout(&self) -> Option<Obstacle> {
+        let (limit, unit) =
+            (self.last_start.exceeded_timeout.as_ref()?, self.facts.supervisor.name()?);
+        let message = format!("systemd killed etcd during startup: `TimeoutStartSec` is {limit}");
+        let dir = shell_words::join([format!("/etc/systemd/system/{unit}.d")]);
+        let write =
+            format!("(echo '[Service]'; echo TimeoutStartSec=0) | sudo tee {dir}/zz-timeout.conf");
+        let command = format!("sudo mkdir -p {dir} && {write} && sudo systemctl daemon-reload");
+        let host = format!("`{}`", self.job.place().host);
+        let finding = Finding::refusal("E0512", self.at_host(&message))
+            .detail("a start by etcdplan lifts that limit only until the next reboot")
+            .help(Hint::new("remove the limit").run_on_host(command).at(host));
+        Some(Obstacle { cause: Cause::StartTimeout, finding })
     }
 
     /// etcd needs room for its next two WAL segments, and a disk that is 95 % full soon has none.

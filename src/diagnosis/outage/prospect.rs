@@ -71,7 +71,13 @@ impl Prospect {
 
     /// Once all members that can come back serve. The others are `lost`.
     pub(super) fn with_quorum(mut self, lost: &[MemberId]) -> Self {
+        let listed = self.live.members.clone();
         for member in self.live.members.iter_mut().filter(|it| it.health != Health::Unstarted) {
+            let entry = self.topology.members.iter().find(|it| it.peer_urls == member.peer_urls);
+            if let Some(own) = entry.filter(|_| member.is_impersonated(&listed)) {
+                (member.name, member.client_urls) =
+                    (Some(own.name.clone()), own.client_urls.clone());
+            }
             let is_back = !lost.contains(&member.id);
             member.health = if is_back { Health::Healthy } else { Health::Dead };
             member.endpoint = member.client_urls.first().filter(|_| is_back).cloned();

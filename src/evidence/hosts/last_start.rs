@@ -35,6 +35,21 @@ pub(crate) struct LastStart {
     pub open_files: Option<OpenFiles>,
     /// The data in the usual places, if the member's own directory has none.
     pub other_data: Vec<(String, Owner)>,
+    pub unused_data: Vec<UnusedData>,
+    /// The unit's `TimeoutStartSec`, if systemd has killed etcd for it, and no start has met it since.
+    pub exceeded_timeout: Option<String>,
+}
+
+/// A second directory with the ids of a member that serves, whose last write was not found in the member's database.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct UnusedData {
+    /// The directory that has `snap` and `wal`.
+    pub path: String,
+    pub revision: u64,
+    pub idle_seconds: Option<u64>,
+    /// If not, it may be an old copy whose last write was compacted since.
+    pub has_other_history: bool,
 }
 
 /// How many files and connections a process has open, and may have.

@@ -24,7 +24,7 @@ impl Offer {
             None => base.clone(),
             Some(Verb::Plan | Verb::Apply) => fresh(Task::default()),
             Some(Verb::Recover) => fresh(Task::Recover { in_place: false }),
-            Some(Verb::Doctor) => return None,
+            Some(Verb::Doctor | Verb::Backup) => return None,
         };
         let mut offer = Self { request, lost: BTreeSet::new() };
         command.flags.iter().try_for_each(|flag| offer.add(flag, advisor.topology))?;

@@ -23,6 +23,7 @@ pub(crate) enum Cause {
     OpenFiles,
     /// An etcd that its supervisor has not started holds the data.
     RunByHand,
+    StartTimeout,
     Killed,
     Frozen,
     Stopped,
@@ -44,6 +45,8 @@ pub(crate) enum Cause {
     OtherAddress,
     /// Its data may have acknowledged writes that the other members lack.
     Split,
+    /// It serves, but another directory has its ids and writes that it lacks.
+    UnusedData,
     UnseenHost,
     Unknown,
     /// etcdplan cannot see or manage this, although etcd may well run.

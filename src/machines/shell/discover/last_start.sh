@@ -31,9 +31,28 @@ start_of_unit() {
   elif [ -n "$began" ]; then
     journalctl -q -a -o cat -n $LINES_READ --unit "$UNIT" --since "@${began#* }"
   fi | messages
+  start_timeout
   [ "$(property ExecMainStatus)" = 9 ] || return 0
   ! journalctl -q -k -o cat -n 1000 | grep -qF "Killed process $(property ExecMainPID) " || echo out-of-memory
 }
+
+# Prints nothing unless a start has timed out since the files of UNIT were last edited. Those in /run end with this boot.
+start_timeout() (
+  events() { journalctl -q -b -o cat -n 200 "$@" _PID=1 "UNIT=$UNIT"; }
+  events | grep -qi 'start operation timed out' || exit 0
+  set -- "$(property FragmentPath)"
+  for file in $(property DropInPaths); do
+    case $file in /run/*) ;; *) set -- "$@" "$file" ;; esac
+  done
+  outcomes=$(events --since "@$(stat -L -c %Y "$@" | sort -n | tail -n 1)" |
+    sed -n 's/.*[Ss]tart operation timed out.*/timeout/p; s/^Started .*/started/p')
+  case $outcomes in *timeout*) ;; *) exit 0 ;; esac
+  limit=$(sed -n 's/^ *Timeout\(Start\)\{0,1\}Sec *= *//p' "$@" | tail -n 1)
+  [ -n "$limit" ] || limit=$(systemctl show --property DefaultTimeoutStartUSec | cut -d = -f 2)
+  printf 'outcome %s\nlimit %s\n' "$(echo "$outcomes" | tail -n 1)" "$limit"
+  systemd-analyze timespan "$limit" | sed -n '2s/.*: /allowed /p'
+  echo "took $(($(property ActiveEnterTimestampMonotonic) - $(property ExecMainStartTimestampMonotonic)))"
+)
 
 # start_of_container ENGINE CONTAINER
 start_of_container() {
@@ -98,7 +117,7 @@ excerpt() {
 }
 
 database_header() {
-  excerpt "$1/member/snap/db" 80 0 "$(getconf PAGESIZE || echo 4096)"
+  excerpt "$1/snap/db" 80 0 "$(getconf PAGESIZE || echo 4096)"
 }
 
 # The data directories in the usual places, and beside this one.
@@ -106,4 +125,22 @@ other_data() {
   for wal in /var/lib/etcd*/member/wal /var/lib/etcd*/*/member/wal "${1%/*}"/*/member/wal; do
     [ ! -d "$wal" ] || { printf 'path %s\n' "${wal%/member/wal}" && directory "${wal%/member/wal}" ''; }
   done
+}
+
+# unused_data DATA-DIR: the other `member` directories nearby and in the usual places, unless etcdplan or one of its hints
+# has renamed them.
+unused_data() {
+  set -- "${1%/}"
+  for folder in "$1" "${1%/*}" /var/lib/etcd* /var/etcd* /data/etcd* /srv/etcd* /opt/etcd* /mnt/etcd* /etcd* /*.etcd; do
+    for wal in "$folder"/member*/wal "$folder"/*/member*/wal; do
+      # shellcheck disable=SC3013 # dash, bash and busybox all have -ef
+      [ ! -d "$wal" ] || [ "$wal" -ef "$1/member/wal" ] || readlink -m "${wal%/wal}"
+    done
+  done | sort -u |
+    grep -vE '[.-](removed|differs|moved-away|partial|copied|empty|of-another-cluster|discarded)[^/]*$|\.[0-9a-f]{16}' |
+    while read -r member; do
+      written=$(stat -L -c %Y "$member/snap/db") || continue
+      printf 'path %s\nidle %s\n' "$member" $(($(date +%s) - written))
+      directory "${member%/*}" "$member/wal"
+    done
 }

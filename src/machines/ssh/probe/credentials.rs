@@ -75,7 +75,7 @@ impl<'a> CredentialProbe<'a> {
             answer = others.records("path").pop().unwrap_or_default();
             path = answer.get("path").unwrap_or(&path).to_owned();
         }
-        let database = self.0.database(&path, Wanted::Members).await?;
+        let database = self.0.database(&format!("{path}/member"), Wanted::Members).await?;
         Ok(StoredMembers {
             host: self.0.host.clone(),
             settings: etcd.settings.clone(),

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
-use crate::evidence::hosts::Site;
+use crate::evidence::hosts::{DataDirectory, Site, UnusedData};
+use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Answer, Session, question};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::storage::{DatabaseExcerpt, DatabaseReader, Wanted};
@@ -18,13 +19,13 @@ impl Session<'_> {
     /// `None`: the database is missing or empty.
     pub(super) async fn database(
         &self,
-        data_dir: &str,
+        member_dir: &str,
         wanted: Wanted<'_>,
     ) -> Result<Option<DatabaseExcerpt>, Finding> {
-        let header = question("database_header", [data_dir]);
+        let header = question("database_header", [member_dir]);
         let first = self.ask_one(header.clone()).await?;
         let Some(mut database) = excerpt(&first) else { return Ok(None) };
-        let file = format!("{data_dir}/member/snap/db");
+        let file = format!("{member_dir}/snap/db");
         for _ in 0..ROUNDS {
             let mut by_length = BTreeMap::<u64, Vec<u64>>::new();
             for range in database.lacking(wanted).into_iter().take(RANGES_IN_A_ROUND) {
@@ -46,12 +47,38 @@ impl Session<'_> {
         }
         Ok(Some(database))
     }
+
+    pub(super) async fn unused_data(
+        &self,
+        own: &DataDirectory,
+    ) -> Result<Vec<UnusedData>, Finding> {
+        let (mut found, member) = (Vec::new(), format!("{}/member", own.path));
+        for record in self.ask_one(question("unused_data", [&own.path])).await?.records("path") {
+            let data = parse::directory(&record, record.get("path").unwrap_or_default(), None).data;
+            if data.owner.is_none() || data.owner != own.owner {
+                continue;
+            }
+            let database = self.database(&data.path, Wanted::History).await?;
+            let Some(last) = database.and_then(|it| it.last_write()) else { continue };
+            let database = self.database(&member, Wanted::Write(&last)).await?;
+            let has_other_history = match database.and_then(|it| it.write_at(&last)) {
+                Some(write) if write == last => continue,
+                Some(_) => true,
+                // If a log still has its first entry, so has every earlier copy of it.
+                None => own.first_entry.is_some() && own.first_entry != data.first_entry,
+            };
+            let idle_seconds = record.get("idle").and_then(|seconds| seconds.parse().ok());
+            let (path, revision) = (data.path, last.revision());
+            found.push(UnusedData { path, revision, idle_seconds, has_other_history });
+        }
+        Ok(found)
+    }
 }
 
 impl DatabaseReader for SshClient {
     async fn read(&self, site: &Site, wanted: Wanted<'_>) -> Option<DatabaseExcerpt> {
         let session = Session { ssh: self, host: site.host.clone() };
-        session.database(&site.data()?.path, wanted).await.ok()?
+        session.database(&format!("{}/member", site.data()?.path), wanted).await.ok()?
     }
 }
 

@@ -48,16 +48,16 @@ impl Session<'_> {
         own: Option<&Installation>,
         concern: Concern,
     ) -> Result<LastStart, Finding> {
-        let serving = LastStart { state: RunState::Running, ..LastStart::default() };
         let stored = own.and_then(Installation::settings).map(Stored::values).unwrap_or_default();
         let secrets = stored.into_iter().filter(|(key, value)| is_secret(key.as_str(), value));
         let secrets: Vec<_> = secrets.map(|(_, value)| value).collect();
         let mut last = self.read_last_start(facts, &secrets).await?;
         if concern != Concern::Down {
-            let LastStart { is_database_damaged, log, callers, .. } = last;
-            let log =
-                if concern == Concern::Witness { log.of_witness() } else { EtcdLog::default() };
-            return Ok(LastStart { log, callers, is_database_damaged, ..serving });
+            last.unused_data = self.unused_data(&facts.data).await?;
+            last.log =
+                if concern == Concern::Witness { last.log.of_witness() } else { <_>::default() };
+            (last.seconds, last.is_retried, last.open_files, last.other_data) = <_>::default();
+            return Ok(LastStart { state: RunState::Running, ..last });
         }
         for _ in 0..YOUNG {
             if last.state != RunState::Running || last.seconds.is_none_or(|age| age >= YOUNG) {
@@ -143,6 +143,8 @@ impl Session<'_> {
             open_files: (number(process, "files").zip(number(process, "limit")))
                 .map(|(open, limit)| OpenFiles { open, limit }),
             other_data: other_data.collect(),
+            unused_data: Vec::new(),
+            exceeded_timeout: exceeded_timeout(unit),
         })
     }
 }
@@ -164,7 +166,7 @@ fn questions(facts: &HostFacts) -> Vec<(Topic, String)> {
     let file = file.and_then(|file| supervisor.host_path(file));
     let lacks_data = data.state != DataState::Whole;
     let all = [
-        Some((Topic::Database, question("database_header", [&data.path]))),
+        Some((Topic::Database, question("database_header", [format!("{}/member", data.path)]))),
         lacks_data.then(|| (Topic::OtherData, question("other_data", [&data.path]))),
         of_supervisor,
         container.map(|question| (Topic::Container, question)),
@@ -173,6 +175,14 @@ fn questions(facts: &HostFacts) -> Vec<(Topic, String)> {
         Some((Topic::Time, "date '+now %s%nzone %z'".to_owned())),
     ];
     all.into_iter().flatten().collect()
+}
+
+/// A start by etcdplan lifts the limit until the next boot, so it can succeed although it takes too long.
+fn exceeded_timeout(unit: &Answer) -> Option<String> {
+    let micros = |name| unit.get(name)?.parse::<u64>().ok();
+    let is_slow = micros("took").zip(micros("allowed")).is_some_and(|(took, limit)| took > limit);
+    let limit = unit.get("limit").filter(|limit| !["0", "infinity"].contains(limit))?;
+    (is_slow || unit.get("outcome") == Some("timeout")).then(|| limit.to_owned())
 }
 
 fn of_unit(unit: &Answer) -> RunState {
