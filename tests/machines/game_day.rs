@@ -1,14 +1,14 @@
 //! A game day: h2 is broken in one way after another. `doctor` must name the cause, and its remedy must lead back to a
 //! healthy cluster with all its keys. With `BLESS=1`, the evidence is saved for `tests/fast/outages.rs`.
 
-use std::io::Write as _;
 use std::process::Command;
 use std::{env, fs};
 
 use serde_json::{Value, json};
 
-use crate::bed::{address, folder, run, succeed, wait_for};
-use crate::cluster::{await_health, etcdctl, status};
+use crate::bed::{address, folder, run, wait_for};
+use crate::cluster::{etcdctl, status};
+use crate::hints;
 use crate::layouts::{COMPOSE, DEBIAN, Layout, STATIC_PODS};
 use crate::operator::{self, Run, TOPOLOGY, desk};
 use crate::recovery::{assert_has, put};
@@ -40,7 +40,7 @@ const ON_A_UNIT: &[Incident] = &[
     on_h2("typo", "settings", "echo ETCD_QUOTA_BACKEND_BYTES=8GB >>$FILE; restart", RESTORE_SETTINGS),
     on_h2("unknown-flag", "settings", "echo DAEMON_ARGS=--snapshot-cuont=5 >>$FILE; restart", RESTORE_SETTINGS),
     on_h2("no-settings", "settings", "rm $FILE; restart", "cp /root/settings $FILE; restart"),
-    on_h2("masked", "supervisor", "ln -sf /lib/systemd/system/etcd.service /etc/systemd/system/etcd2.service; systemctl mask --now etcd", "rm /etc/systemd/system/etcd2.service"),
+    on_h2("masked", "supervisor", "ln -sf /lib/systemd/system/etcd.service /etc/systemd/system/etcd2.service; systemctl mask --now etcd", ""),
     on_h2("broken-unit", "supervisor", "systemctl stop etcd; drop_in ExecStart=/usr/bin/etcd", "drop_in"),
     on_h2("no-environment-file", "supervisor", "drop_in EnvironmentFile=/etc/etcd/more.env; restart", "drop_in"),
     on_h2(
@@ -91,7 +91,7 @@ const ON_A_UNIT: &[Incident] = &[
         "ip rule del dport 2380; ip rule del sport 2380",
     ),
     on_h2("frozen", "frozen", "pkill -STOP -x etcd", ""),
-    on_h2("killed", "killed", "drop_in Restart=no; pkill -KILL -x etcd", "drop_in"),
+    on_h2("killed", "killed", "drop_in Restart=no; pkill -KILL -x etcd", ""),
     on_h2("no-memory", "memory", "drop_in LimitAS=200M; restart", "drop_in"),
     on_h2("failing-wrapper", "unknown", "drop_in \"ExecStartPre=/bin/sh -c 'echo vault refuses TOKEN=hunter2; exit 1'\"; restart", "drop_in"),
     // etcd removes no member while the connections between the others are new.
@@ -240,29 +240,9 @@ fn play(layout: &Layout, incident: &Incident) -> Vec<String> {
         (told.all.lines().filter(|line| !line.starts_with("So far: ")).count() > 15)
             .then(|| "it takes more than 15 lines".to_owned()),
     ];
-    let helps: Vec<_> = told.stdout.split("help: ").skip(1).collect();
-    let commands = helps.iter().flat_map(|help| help.split('`').skip(1).step_by(2));
-    on_hosts(incident.by_hand);
-    let adopted = told.stdout.split(" -o ").nth(1).and_then(|rest| rest.split('`').next());
-    let adopted = adopted.unwrap_or_default();
-    for command in commands {
-        if command.starts_with("sudo ") {
-            on_hosts(command);
-        } else if command.starts_with("- ") {
-            let mut file = fs::File::options().append(true).open(desk().join(adopted)).unwrap();
-            writeln!(file, "  {command}").unwrap();
-        } else if command.starts_with("etcdplan ") {
-            let mut shell = Command::new("sh");
-            let yes = if command.starts_with("etcdplan apply") { "--yes" } else { "" };
-            shell.args(["-c", &format!("PATH={}:$PATH; {command} {yes}", folder().display())]);
-            succeed(shell.current_dir(desk()).env("XDG_STATE_HOME", desk().join("state")));
-        }
-    }
-    [1, 2, 3].into_iter().for_each(await_health);
+    let repair: &dyn Fn() = &|| on_hosts(incident.by_hand);
+    hints::follow(&told, (!incident.by_hand.is_empty()).then_some(repair));
     assert_has(&["first"]);
-    wait_for("all connections", || {
-        (Run::start(&format!("status -f {TOPOLOGY}")).finish().code == Some(0)).then_some(())
-    });
     faults.into_iter().flatten().map(|fault| format!("{}: {fault}", incident.name)).collect()
 }
 
@@ -310,7 +290,7 @@ fn codes_about_hosts(findings: &Value) -> Vec<&str> {
     codes.filter(|code| ["W0305", "W0510", "W0520", "W0732", "W0733"].contains(code)).collect()
 }
 
-fn record(layout: &Layout, name: &str, checkup: &Value) {
+pub(crate) fn record(layout: &Layout, name: &str, checkup: &Value) {
     if env::var_os("BLESS").is_some() {
         let path = format!(
             "{}/tests/fast/outages/{}.{name}.json",

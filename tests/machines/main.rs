@@ -28,6 +28,7 @@ mod engine;
 mod game_day;
 mod hard_recoveries;
 mod hardened;
+mod hints;
 mod interruptions;
 mod kubernetes;
 mod laws;

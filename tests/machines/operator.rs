@@ -117,9 +117,13 @@ pub(crate) fn hosts() -> Vec<usize> {
 }
 
 pub(crate) fn edit(change: impl FnOnce(&mut Value)) {
-    let mut topology = topology();
+    edit_file(TOPOLOGY, change);
+}
+
+pub(crate) fn edit_file(name: &str, change: impl FnOnce(&mut Value)) {
+    let mut topology = serde_yaml::from_slice(&fs::read(desk().join(name)).unwrap()).unwrap();
     change(&mut topology);
-    fs::write(desk().join(TOPOLOGY), serde_yaml::to_string(&topology).unwrap()).unwrap();
+    fs::write(desk().join(name), serde_yaml::to_string(&topology).unwrap()).unwrap();
 }
 
 /// Edits the entry of one member.
@@ -191,7 +195,7 @@ impl Drop for Run {
 
 /// What a run of etcdplan left.
 pub(crate) struct Output {
-    line: String,
+    pub line: String,
     pub code: Option<i32>,
     pub stdout: String,
     /// Standard output and standard error.

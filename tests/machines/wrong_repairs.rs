@@ -1,18 +1,16 @@
 //! A second game day: incidents from public reports, most of them after a repair that went wrong. The helps of `doctor`
 //! are followed word for word, and must lead to a healthy cluster with all its keys and its TLS.
 
+use std::fs;
 use std::process::Command;
-use std::thread::sleep;
-use std::time::Duration;
 
-use serde_json::Value;
-
-use crate::bed::{address, folder, run, wait_for};
+use crate::bed::{address, folder, reboot, run, run_with_input, succeed, wait_for, write};
 use crate::cluster::{await_health, etcdctl, make_leader};
-use crate::game_day::{FUNCTIONS, chosen, doctor};
+use crate::game_day::{FUNCTIONS, chosen, doctor, record};
+use crate::hints;
 use crate::layouts::Layout;
 use crate::operator::{self, Run, TOPOLOGY};
-use crate::recovery::{assert_has, name_the_cluster, put};
+use crate::recovery::{assert_has, put};
 
 struct Incident {
     name: &'static str,
@@ -29,8 +27,72 @@ const ADD_H4: &str = "change add h4 --peer-urls https://10.77.0.14:2380";
 const READD_H2: &str =
     "change remove $(id_of 2); change add h2 --peer-urls https://10.77.0.12:2380";
 const WIPE: &str = "systemctl stop etcd; rm -r $DATA/member";
+/// Its input is the data of h3.
+const UNPACK: &str = "base64 -d | tar -C $DATA -xz; chown -R etcd: $DATA; systemctl start etcd";
+/// The same as a new `ETCD_DATA_DIR`, except that the later incidents find the data at the usual path.
+const LEAVE_DATA: &str = "systemctl stop etcd; mkdir $DATA-before; mv $DATA/member $DATA-before";
+const EXPIRE_CA: &str = "cat /root/expired.crt >/etc/etcd/ca.crt; restart";
+const RENEW_CA: &str = "cat /root/valid.crt >/etc/etcd/ca.crt; restart";
+
+/// With `BLESS=1`, their evidence is saved for `tests/fast/outages.rs`.
+const RECORDED: [&str; 4] =
+    ["data-dir-changed", "start-timeout", "data-copied-from-peer", "copy-votes-for-its-peer"];
 
 const INCIDENTS: &[Incident] = &[
+    // It comes first, while the settings still give the members their present ids.
+    Incident {
+        name: "data-dir-changed",
+        cause: "unusedData",
+        says: &["/var/lib/etcd/default/member`", "/var/lib/etcd/default-before/member`"],
+        breaks: &[
+            (1, LEAVE_DATA),
+            (2, LEAVE_DATA),
+            (3, LEAVE_DATA),
+            (1, "restart"),
+            (2, "restart"),
+            (3, "systemctl start etcd; etcdctl_on 3 put key/lost value"),
+        ],
+        by_hand: &[],
+    },
+    Incident {
+        name: "start-timeout",
+        cause: "startTimeout",
+        says: &["`TimeoutStartSec` is 1ms", "reboot"],
+        // systemd's timers are coarse, so a start can get through.
+        breaks: &[(2, "rm -rf /run/systemd/system/etcd.service.d; drop_in 'TimeoutStartSec=1ms\nRestart=no\nStartLimitInterval=0'
+                       while systemctl restart etcd; do :; done")],
+        by_hand: &[],
+    },
+    // The leader takes the copy's log for that of h3, which crashes either of them. These are the two outcomes.
+    Incident {
+        name: "data-copied-from-peer",
+        cause: "copiedData",
+        says: &["has the data of h3", "--replace h2`"],
+        breaks: &[
+            (2, WIPE),
+            (3, "systemctl kill -s STOP etcd"),
+            (2, UNPACK),
+            (2, "systemctl kill -s KILL etcd; systemctl stop etcd"),
+            (1, "systemctl kill -s KILL etcd; restart"),
+            (3, "systemctl kill -s CONT etcd; until etcdctl_on 3 get health; do sleep 1; done"),
+            (1, "systemctl start etcd"),
+        ],
+        by_hand: &[],
+    },
+    Incident {
+        name: "copy-votes-for-its-peer",
+        cause: "stopped copiedData",
+        says: &["h3 is stopped", "--restart h3`"],
+        breaks: &[(2, WIPE), (3, "systemctl stop etcd"), (2, UNPACK)],
+        by_hand: &[],
+    },
+    Incident {
+        name: "ca-expired",
+        cause: "certificates",
+        says: &["/etc/etcd/ca.crt", "expired"],
+        breaks: &[(1, EXPIRE_CA), (2, EXPIRE_CA), (3, EXPIRE_CA)],
+        by_hand: &[(1, RENEW_CA), (2, RENEW_CA), (3, RENEW_CA)],
+    },
     Incident {
         name: "readded-old-data",
         cause: "oldData",
@@ -175,6 +237,7 @@ change() { for _ in $(seq 30); do etcdctl_h1 member "$@" && return; sleep 1; don
 pub(crate) fn story(layout: &Layout) {
     operator::adopt();
     put("first");
+    hand_out_ca_certificates();
     let mut keys = vec!["first"];
     for incident in chosen(INCIDENTS, |it| it.name) {
         println!("== {}", incident.name);
@@ -193,69 +256,55 @@ pub(crate) fn story(layout: &Layout) {
 fn play(layout: &Layout, incident: &Incident) {
     let on_host = |(host, script): &(usize, &str)| {
         let (data, file) = (layout.data_dir, layout.file);
-        run(*host, &format!("{FUNCTIONS}{MORE_FUNCTIONS}DATA={data} FILE={file}\n{script}"));
+        let script = format!("{FUNCTIONS}{MORE_FUNCTIONS}DATA={data} FILE={file}\n{script}");
+        if script.ends_with(UNPACK) {
+            let archive = folder().join("data.tar.gz.base64");
+            fs::write(&archive, run(3, &format!("tar -C {data} -cSz member | base64"))).unwrap();
+            return run_with_input(*host, &script, &archive);
+        }
+        run(*host, &script);
     };
     incident.breaks.iter().for_each(on_host);
     let checkup = doctor("--hosts");
     let finding = &checkup["findings"][0];
     println!("{finding:#}");
     let causes = checkup["causes"].as_array().into_iter().flatten();
-    assert_eq!(causes.map(|it| &it["cause"]).collect::<Vec<_>>(), [incident.cause]);
+    let causes: Vec<_> = causes.filter_map(|it| it["cause"].as_str()).collect();
+    assert_eq!(causes.join(" "), incident.cause);
     for words in incident.says {
         assert!(finding.to_string().contains(words), "{words}");
     }
 
+    let config = folder().join("ssh/config");
+    let from =
+        |host| format!("doctor --from-host {} --ssh-config {}", address(host), config.display());
     if incident.name == "never-added" {
-        let config = folder().join("ssh/config");
-        let from = |host| {
-            format!("doctor --from-host {} --ssh-config {}", address(host), config.display())
-        };
         Run::start(&from(1)).finish().mentions(&["W0734"]);
         Run::start(&from(2)).finish().mentions(&["h2 cannot join"]);
     }
 
-    incident.by_hand.iter().for_each(on_host);
-    let helps = finding["help"].as_array().unwrap().iter().filter_map(Value::as_str);
-    helps.take_while(|help| !help.starts_with("or, ")).for_each(follow);
-    operator::hosts().into_iter().for_each(await_health);
-    wait_for("all connections", || {
-        (Run::start(&format!("status -f {TOPOLOGY}")).finish().code == Some(0)).then_some(())
-    });
+    if RECORDED.contains(&incident.name) {
+        record(layout, incident.name, &checkup);
+        Run::start(&from(2)).finish().mentions(incident.says);
+    }
+    let told = Run::start(&format!("doctor -f {TOPOLOGY} --hosts --window 1s")).finish();
+    let repair: &dyn Fn() = &|| incident.by_hand.iter().for_each(on_host);
+    hints::follow(&told, (!incident.by_hand.is_empty()).then_some(repair));
+    if incident.name == "start-timeout" {
+        reboot(2);
+        await_health(2);
+        assert_eq!(run(2, "systemctl show etcd -P TimeoutStartUSec").trim(), "infinity");
+    }
 }
 
-/// Does all that a help has in backticks.
-fn follow(help: &str) {
-    let codes: Vec<_> = help.split('`').skip(1).step_by(2).collect();
-    let host = || (1..=5).find(|host| codes.contains(&&*address(*host))).expect(help);
-    match codes[..] {
-        ["force-new-cluster", file, _] => drop(run(host(), &format!("sed -i /FORCE_NEW/d {file}"))),
-        ["members", entry] if entry.starts_with("- ") => operator::edit(|file| {
-            let entries: Vec<_> = serde_yaml::from_str(entry).unwrap();
-            file["members"].as_sequence_mut().unwrap().extend::<Vec<serde_yaml::Value>>(entries);
-        }),
-        ["members", _, "data: inPlace"] => {
-            operator::edit_member(2, |entry| entry["data"] = "inPlace".into());
-        }
-        ["policy.allowEvenVoters: true"] => {
-            operator::edit(|file| file["policy"]["allowEvenVoters"] = true.into());
-        }
-        [.., command] if command.starts_with("sudo ") => {
-            run(host(), command);
-            // `kill` returns before the process has ended.
-            sleep(Duration::from_secs(command.contains("kill").into()));
-        }
-        [.., command] if command.starts_with("etcdplan ") => {
-            let line = command.replace("etcdplan ", "").replace("FILE", TOPOLOGY);
-            if line.starts_with("apply") {
-                operator::etcdplan(&format!("{line} --yes"), 0);
-                return;
-            }
-            operator::etcdplan(&format!("{line} -o recovery.json"), 0);
-            let lost = line.split(" --lost ").skip(1).flat_map(|name| [" --confirm-lost ", name]);
-            let apply = format!("apply recovery.json --yes{}", lost.collect::<String>());
-            name_the_cluster(&operator::etcdplan(&apply, 0).all);
-        }
-        _ => {}
+/// Gives each host an expired certificate of the CA, and a valid one.
+fn hand_out_ca_certificates() {
+    let mut openssl = Command::new("openssl");
+    openssl.args("x509 -in ca.crt -signkey ca.key -days 0".split(' ')).current_dir(folder());
+    let expired = succeed(&mut openssl) + "\n";
+    for host in 1..=3 {
+        write(host, "/root/expired.crt", &expired);
+        run(host, "cp /etc/etcd/ca.crt /root/valid.crt");
     }
 }
 
