@@ -123,7 +123,7 @@ impl Hint {
     /// A whole command that was not planned says so, and takes the form that changes nothing.
     pub(crate) fn unchecked(mut self) -> Self {
         if let Step::Run(Command { verb: Some(verb), .. }) = &mut self.step
-            && *verb != Verb::Doctor
+            && !matches!(verb, Verb::Doctor | Verb::Backup)
         {
             (*verb, self.check) = (verb.read_only(), Check::Unchecked);
         }
