@@ -32,6 +32,7 @@ pub(crate) mod plan;
 mod recorded_settings;
 mod repeats;
 pub(crate) mod rollout;
+mod routine;
 pub(crate) mod runs;
 mod settings;
 mod status;

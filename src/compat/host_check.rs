@@ -4,7 +4,7 @@ pub(super) mod facts;
 
 use std::collections::BTreeMap;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::cluster::member::MemberId;
 use crate::cluster::op::Op;
 use crate::compat::host_check::facts::{Check, Facts};
@@ -52,7 +52,9 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
 
 fn changed_settings(host: &str, facts: &Facts) -> Option<Finding> {
     let refused = facts.problems.iter().find(|problem| problem.check == Check::Settings);
-    let change = || Finding::warning("W0511", format!("the settings of etcd on `{host}` change"));
+    let change = || {
+        Finding::warning(code::SETTINGS_DIFF, format!("the settings of etcd on `{host}` change"))
+    };
     let lines = facts.new_settings.iter().flat_map(|(name, new)| {
         let old = facts.settings.get(name).map(|old| format!("- {name}={old}"));
         old.into_iter().chain([format!("+ {name}={new}")])

@@ -42,6 +42,8 @@ pub struct BackupFacts {
     pub size: Size,
     /// Whether it was saved while a downgrade was enabled.
     pub is_downgrading: bool,
+    /// Whether authentication is enabled.
+    pub has_authentication: bool,
 }
 
 impl RecoveryEvidence {

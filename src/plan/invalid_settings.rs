@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::config::{Conflict, Key, Mistake};
 use crate::evidence::hosts::variables;
 use crate::evidence::secret_values;
@@ -53,7 +53,7 @@ pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
         let names = names.join(", ");
         let finding = match unseen {
             None => Finding::refusal(
-                "E0528",
+                code::INVALID_SETTINGS,
                 format!("{names} would not start with the settings of the file"),
             ),
             Some(unseen) => Finding::warning(

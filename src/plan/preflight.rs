@@ -7,7 +7,7 @@
 mod bystanders;
 mod control_plane;
 pub(crate) mod emptiness;
-mod installers;
+pub(crate) mod installers;
 mod moves;
 mod peers;
 pub(crate) mod reboots;

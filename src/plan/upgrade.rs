@@ -1,6 +1,6 @@
 //! What a plan says about a change of etcd's version, besides its steps.
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -117,7 +117,7 @@ fn mixed_authentication(is_enabled: Option<bool>) -> Finding {
 
 fn raft_snapshot_notice(Version { major, minor, .. }: Version) -> Finding {
     Finding::warning(
-        "W0370",
+        code::FORCED_SNAPSHOTS,
         "before the first start, each member is made to write a raft snapshot",
     )
     .detail(format!(

@@ -322,10 +322,8 @@ impl Checkup {
             count => format!(" {}.", counted(count, "note")),
         };
         let notes = self.state() + &notes;
-        let has_gaps = self.not_measured(Depth::Normal).next().is_some();
         match self.problems().count() {
-            0 if has_gaps => format!("Nothing needs action in what was measured.{notes}"),
-            0 => format!("Nothing needs action.{notes}"),
+            0 => format!("No problems found.{notes}"),
             1 => format!("1 problem needs action.{notes}"),
             count => format!("{count} problems need action.{notes}"),
         }

@@ -6,7 +6,7 @@ use crate::base::text::Text;
 use crate::plan::Summary;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
-use crate::report::{Depth, Reader, code, counted, recorded_settings, settings};
+use crate::report::{Depth, Reader, code, counted, recorded_settings, routine, settings};
 
 /// The line below the headline.
 pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Option<String> {
@@ -18,13 +18,22 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
     }
     let steps = counted(plan.steps.len(), "step");
     // That warning says the same as the outlook, and names the steps.
-    let is_warned = plan.findings.iter().any(|finding| finding.code == NO_SPARE_VOTER);
+    let is_warned = routine::is_degraded(plan)
+        && plan.findings.iter().any(|finding| finding.code == NO_SPARE_VOTER);
     Some(match plan.purpose() {
         Purpose::Bootstrap => format!("{steps}. The plan creates a new, empty cluster."),
         Purpose::Destroy => {
             format!("{steps}. The plan stops the cluster for good, and deletes no data.")
         }
         _ if plan.summary.min_can_lose == 0 && is_warned => step_count(plan.summary),
+        _ if plan.summary.min_can_lose == 0
+            && plan.steps.iter().all(|it| it.lowest.can_lose() > 0 || it.op().restarts()) =>
+        {
+            format!(
+                "{} While a member restarts, one more failure stops the cluster.",
+                step_count(plan.summary)
+            )
+        }
         _ => outlook(plan.summary),
     })
 }

@@ -8,10 +8,10 @@ use crate::plan::document::Document;
 use crate::plan::{Plan, Summary};
 use crate::report::finding_order::rank;
 use crate::report::members::{difference, endpoints, members};
-use crate::report::notes;
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
 use crate::report::{Depth, Reader, Report, code};
+use crate::report::{notes, routine};
 
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub fn of_plan(plan: &Document) -> Report {
@@ -30,7 +30,8 @@ pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Repor
     let state = outage(plan).map(|words| (STATE, words.into()));
     let is_settled = plan.applyable && plan.steps.is_empty();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
-    let mut findings = unreported(&problems, plan).chain(plan.findings.clone()).collect::<Vec<_>>();
+    let mut findings =
+        unreported(&problems, plan).chain(routine::findings(plan)).collect::<Vec<_>>();
     findings.sort_by_key(rank);
     let members = members(plan).unless_empty();
     let [difference, endpoints] =
@@ -41,7 +42,7 @@ pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Repor
         subject: subject(&plan.topology.cluster.name, &problems),
         facts: facts.into_iter().chain(change).chain(state).collect(),
         headline: headline_with_loss(plan),
-        notes: notes.chain(outage(plan).map(Text::from)).collect(),
+        notes: notes.chain(routine::notes(plan)).chain(outage(plan).map(Text::from)).collect(),
         findings,
         sections: sections.flatten().collect(),
     }

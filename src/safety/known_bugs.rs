@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::{Hint, Verb};
 use crate::base::version::Version;
 use crate::cluster::op::Op;
@@ -177,7 +177,7 @@ pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
         let mut versions = case.cluster.members.values().filter_map(|member| member.version);
         let (version, fixed) =
             versions.find_map(|version| Some((version, bug.fixed_after(version)?)))?;
-        Finding::warning("W0304", format!("etcd {version} has a known bug: {}", bug.what))
+        Finding::warning(code::KNOWN_BUG, format!("etcd {version} has a known bug: {}", bug.what))
             .detail(format!("source: {}", bug.source))
             .help(format!("upgrade to {} or later first", advised_release(fixed)))
             .into()
@@ -218,7 +218,7 @@ fn listing(version: Version, message: String) -> Option<Finding> {
     let lasting = KNOWN_BUGS.iter().filter(|bug| !matches!(bug.trigger, Trigger::UpgradeTo(_)));
     let bugs = lasting.filter(|bug| bug.fixed_after(version).is_some());
     let lines: Vec<_> = bugs.map(|bug| format!("{} ({})", bug.what, bug.source)).collect();
-    (!lines.is_empty()).then(|| Finding::warning("W0304", message).details(lines))
+    (!lines.is_empty()).then(|| Finding::warning(code::KNOWN_BUG, message).details(lines))
 }
 
 impl KnownBug {

@@ -18,7 +18,6 @@ use crate::evidence::v2::StoredState;
 pub(crate) struct Contents {
     pub facts: BackupFacts,
     alarms: BTreeSet<u64>,
-    has_authentication: bool,
     /// The database, in which users are looked up. The file stays open, so it is readable after an unpacked
     /// copy is deleted.
     database: BoltDatabase,
@@ -35,11 +34,18 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;
     let size = Size(file.path().metadata().map_err(|error| broken(path, error))?.len());
     let StoredState { cluster_version: version, is_downgrading, .. } = state(&database);
+    let has_authentication =
+        database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]);
     Ok(Contents {
-        facts: BackupFacts { revision: revision(&database), version, size, is_downgrading },
+        facts: BackupFacts {
+            revision: revision(&database),
+            version,
+            size,
+            is_downgrading,
+            has_authentication,
+        },
         // Each key is an `AlarmMember`.
         alarms: database.keys(b"alarm").iter().map(|alarm| number(alarm, 2)).collect(),
-        has_authentication: database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]),
         database,
     })
 }
@@ -64,7 +70,7 @@ fn main_revision(bytes: &[u8]) -> Option<u64> {
 impl Contents {
     /// The warnings to show before this backup is restored. `user` and `password` are the operator's login.
     pub(crate) fn warnings(&self, user: Option<&str>, password: Option<&str>) -> Vec<Finding> {
-        let users = self.has_authentication.then(|| self.users(user, password));
+        let users = self.facts.has_authentication.then(|| self.users(user, password));
         no_digest(self.facts.size).into_iter().chain(self.alarms()).chain(users).collect()
     }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::base::finding::code;
 use crate::base::url::{Url, Urls, canonical_host};
 use crate::base::version::Version;
 use crate::cluster::member::Role;
@@ -181,7 +182,7 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
         } else if let Some(Mistake { problem, remedy }) =
             Mistake::in_value(&key, value, file.cluster.version)
         {
-            out.report("W0207", [&at], problem, remedy);
+            out.report(code::INVALID_VALUE, [&at], problem, remedy);
         }
     }
     for name in env.keys() {

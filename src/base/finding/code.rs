@@ -125,6 +125,19 @@ pub(crate) const UNKNOWN_NAME: &str = "E0210";
 pub(crate) const CANNOT_MOVE: &str = "E0212";
 /// A recovery lacks the writes that only lost members had.
 pub(crate) const MAY_LOSE_WRITES: &str = "W0481";
+/// A value in `host.env` is invalid.
+pub(crate) const INVALID_VALUE: &str = "W0207";
+/// A member would not start with the settings in the file.
+pub(crate) const INVALID_SETTINGS: &str = "E0528";
+pub(crate) const KNOWN_BUG: &str = "W0304";
+/// The members must write a raft snapshot before an upgrade.
+pub(crate) const FORCED_SNAPSHOTS: &str = "W0370";
+/// The diff of a settings file.
+pub(crate) const SETTINGS_DIFF: &str = "W0511";
+/// An API server is down while its member is.
+pub(crate) const API_SERVER_PAUSES: &str = "W0573";
+/// `kubeadm upgrade` may undo the change.
+pub(crate) const UNDONE_BY_KUBEADM: &str = "W0583";
 /// etcd cannot grant the lock.
 pub(crate) const NO_LOCK: &str = "E0441";
 /// `--lost` names a member that still runs, or has its data.

@@ -210,6 +210,7 @@ impl Stage<'_> {
         let is_news = |finding: &&Finding| {
             let names_work = [code::WORK_LEFT, code::OTHER_SETTINGS].contains(&&*finding.code);
             finding.severity == Severity::Warning
+                && ![code::SETTINGS_DIFF, code::API_SERVER_PAUSES].contains(&&*finding.code)
                 && (names_work || known.clone().all(|it| it.message != finding.message))
         };
         let warnings = result.findings().iter().filter(is_news).map(|it| it.message.clone());

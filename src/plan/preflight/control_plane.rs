@@ -133,14 +133,14 @@ impl Reviewer<'_> {
         let hit: Vec<_> = self.hosts.0.iter().filter(is_hit).map(|site| &*site.host).collect();
         let message = match hit[..] {
             [] => return None,
-            [host] => format!("the API server on `{host}` loses its only member for a while"),
+            [host] => format!("the API server on `{host}` is unavailable while its member is down"),
             _ => format!(
-                "the API servers on `{}` each lose their only member for a while",
+                "the API servers on `{}` are each unavailable while their member is down",
                 hit.join("`, `")
             ),
         };
         let waits = "`apply` waits until an API server that was ready is ready again";
-        Some(Finding::warning("W0573", message).detail(waits))
+        Some(Finding::warning(code::API_SERVER_PAUSES, message).detail(waits))
     }
 
     /// The members that an API server uses besides its `own`.

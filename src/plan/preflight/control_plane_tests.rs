@@ -20,7 +20,8 @@ fn stacked(bed: Bed, etcd_servers: &[&str]) -> Bed {
 #[test]
 fn an_api_server_is_named_if_it_loses_its_only_member() {
     for bed in [Bed::restart(), Bed::replacement_in_place()] {
-        stacked(bed, &[LOCAL]).assert_finds("on `10.0.0.3` loses its only member for a while");
+        stacked(bed, &[LOCAL])
+            .assert_finds("on `10.0.0.3` is unavailable while its member is down");
     }
     stacked(Bed::new("m1"), &[LOCAL]).assert_finds("`10.0.0.2` loses its only member for good");
     for bed in [Bed::restart(), Bed::new("m1")] {

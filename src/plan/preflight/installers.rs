@@ -4,10 +4,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, MemberChanges, Site};
+use crate::plan::document::Document;
 use crate::plan::preflight::Reviewer;
 use crate::topology::MemberSpec;
 
@@ -137,7 +138,7 @@ impl Reviewer<'_> {
     }
 
     fn of_kubeadm(&self, written: &[MemberChanges]) -> Finding {
-        let mut finding = Finding::warning("W0583", "the next `kubeadm upgrade` may undo this change")
+        let mut finding = Finding::warning(code::UNDONE_BY_KUBEADM, "the next `kubeadm upgrade` may undo this change")
             .detail("it writes the manifests anew from the ClusterConfiguration: `kubectl -n kube-system edit cm kubeadm-config`");
         let mut changes = written.iter().flat_map(|member| &member.changes);
         let image = changes.find(|change| change.key == Key::IMAGE && change.from.is_some());
@@ -146,11 +147,7 @@ impl Reviewer<'_> {
                 .detail("it replaces an etcd that is older than its own; it skips a newer one, and then renews none of etcd's certificates")
                 .help(format!("set `etcd.local.imageTag` to `{tag}`"));
         }
-        let wanted = self.plan.topology.members.iter();
-        let kept: Urls = wanted
-            .flat_map(|entry| entry.client_urls.to_vec())
-            .filter(|url| !url.is_localhost() && !url.is_socket())
-            .collect();
+        let kept = client_urls(self.plan);
         let goes = |url: &Url| {
             let mut served =
                 self.jobs.iter().flat_map(|job| &job.live).flat_map(|it| &it.client_urls);
@@ -166,11 +163,30 @@ impl Reviewer<'_> {
             site.api_server().is_some_and(|it| leaves || it.etcd_servers.iter().any(goes))
         };
         if self.hosts.0.iter().any(loses_a_server) {
-            let urls = kept.to_strings().join(",");
-            finding = finding.help(format!(
-                "if you change `--etcd-servers`, also put into `apiServer.extraArgs`: `{{name: etcd-servers, value: {urls:?}}}`"
-            ));
+            finding = finding.help(etcd_servers_hint(self.plan));
         }
         finding
     }
+}
+
+/// Whether a warning only concerns the `--etcd-servers` of API servers that leave together with their members.
+pub(crate) fn is_about_departing_api_server(warning: &Finding, plan: &Document) -> bool {
+    let (kept, sites) = (client_urls(plan), plan.sites().into_iter().flat_map(|sites| &sites.0));
+    let staying = sites.filter(|site| site.entry.is_some()).filter_map(Site::api_server);
+    warning.help == [etcd_servers_hint(plan).into()]
+        && staying
+            .flat_map(|it| &it.etcd_servers)
+            .all(|url| url.is_localhost() || kept.contains(url))
+}
+
+fn etcd_servers_hint(plan: &Document) -> String {
+    let urls = client_urls(plan).to_strings().join(",");
+    format!(
+        "if you change `--etcd-servers`, also put into `apiServer.extraArgs`: `{{name: etcd-servers, value: {urls:?}}}`"
+    )
+}
+
+fn client_urls(plan: &Document) -> Urls {
+    let all = plan.topology.members.iter().flat_map(|entry| entry.client_urls.to_vec());
+    all.filter(|url| !url.is_localhost() && !url.is_socket()).collect()
 }

@@ -75,7 +75,7 @@ pub(super) fn propose(
     let Beginning { restore, new_member, warning } = if in_place {
         force_new_cluster::beginning(seed, spec)?
     } else {
-        new_cluster(&plan.base, spec, &from, remains.revisions())
+        new_cluster(&plan.base, spec, &from, remains)
     };
     let start = Op::Start { at: &spec.place() };
     let begin = [restore, start.on(&seed.name)]
@@ -124,22 +124,23 @@ fn new_cluster(
     lost: &Observation,
     spec: &MemberSpec,
     from: &Origin,
-    revisions: Option<Revisions>,
+    remains: &RecoveryEvidence,
 ) -> Beginning {
     // etcd makes the ids from a token that is used once.
     let time = lost.observed_at.replace(['-', ':'], "");
     let token = format!("{}-{time}", lost.cluster_id);
     let (new_member, cluster) = first_member(&spec.peer_urls, &token);
-    let raise_revisions = Revisions::BUMP.saturating_add(revisions.map_or(0, Revisions::given_up));
+    let raise_revisions =
+        Revisions::BUMP.saturating_add(remains.revisions().map_or(0, Revisions::given_up));
     let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
     let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
         .on(&spec.name);
     let message = format!("the new cluster will have another id: {cluster}");
     let help = format!("after the recovery, set `cluster.id` in the file to `{cluster}`");
     let warning = Finding::warning("W0484", message)
-        .detail(
+        .details(remains.backup.is_none_or(|backup| backup.has_authentication).then_some(
             "restart the clients that log in with a password: etcd may not answer their old tokens",
-        )
+        ))
         .help(help);
     Beginning { restore, new_member, warning }
 }

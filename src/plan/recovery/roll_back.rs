@@ -91,8 +91,13 @@ mod tests {
         let lost = |revision, shared| {
             let live: Observation = "voters=(m1*)".parse().unwrap();
             let members = live.members.iter().take(shared).map(Into::into).collect();
-            let facts =
-                BackupFacts { revision: 5, version: None, size: Size(0), is_downgrading: false };
+            let facts = BackupFacts {
+                revision: 5,
+                version: None,
+                size: Size(0),
+                is_downgrading: false,
+                has_authentication: false,
+            };
             let mut remains = RecoveryEvidence {
                 revision: Some(revision),
                 backup: Some(facts),

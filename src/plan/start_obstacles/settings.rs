@@ -1,6 +1,6 @@
 //! Whether a member's settings can be read and written, and whether etcd starts with them.
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::observation::LiveMember;
 use crate::config::{Conflict, Key, Mistake, NotUnderstood, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, RejectedSettings, SettingChange};
@@ -210,8 +210,11 @@ pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
 
 /// A warning with the diff of one file, for a plan that does not show the diff itself.
 pub(crate) fn changes_warning(host: &str, file: &str, changes: &[&SettingChange]) -> Finding {
-    Finding::warning("W0511", format!("the settings of etcd on `{host}` change in `{file}`"))
-        .details(changes.iter().flat_map(|change| change.diff()))
+    Finding::warning(
+        code::SETTINGS_DIFF,
+        format!("the settings of etcd on `{host}` change in `{file}`"),
+    )
+    .details(changes.iter().flat_map(|change| change.diff()))
 }
 
 /// Warns where a new member keeps a value of its host that differs from its peer's. Paths and listeners are not

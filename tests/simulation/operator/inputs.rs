@@ -69,6 +69,7 @@ pub(super) fn named_remains(flags: &Flags, world: &World) -> Result<RecoveryEvid
         });
         let version = Some(release(replica.version));
         remains.backup = Some(BackupFacts {
+            has_authentication: false,
             revision: replica.revision(),
             version,
             size: Size(replica.in_use()),

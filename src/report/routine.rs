@@ -1,0 +1,57 @@
+//! A warning asks for a decision. This picks the findings of a plan that people see; JSON has all of them.
+
+use crate::base::finding::{Finding, code};
+use crate::base::text::Text;
+use crate::plan::document::Document;
+use crate::plan::preflight::installers::is_about_departing_api_server;
+
+/// The findings that the summary, the steps and the diff do not already show, each fact once.
+pub(super) fn findings(plan: &Document) -> Vec<Finding> {
+    let mut shown = Vec::<Finding>::new();
+    for finding in plan.findings.iter().filter(|finding| !is_routine(finding, plan)) {
+        let mut finding = finding.clone();
+        let causes = plan.findings.iter().filter(|warning| is_refused_by(warning, &finding));
+        finding.at.extend(causes.flat_map(|warning| warning.at.clone()).collect::<Vec<_>>());
+        let has_same_fix = |other: &&Finding| {
+            other.code == code::KNOWN_BUG
+                && other.code == finding.code
+                && other.help == finding.help
+        };
+        if let bugs @ [_, _, ..] =
+            &plan.findings.iter().filter(has_same_fix).collect::<Vec<_>>()[..]
+        {
+            let merged =
+                Finding::warning(code::KNOWN_BUG, "this plan can trigger known bugs in etcd");
+            finding = merged.with_causes(bugs.iter().copied().cloned());
+        }
+        shown.extend((!shown.contains(&finding)).then_some(finding));
+    }
+    shown
+}
+
+/// What the summary says in place of a warning.
+pub(super) fn notes(plan: &Document) -> impl Iterator<Item = Text> {
+    let pauses =
+        plan.findings.iter().filter(|it| plan.applyable && it.code == code::API_SERVER_PAUSES);
+    pauses.map(|finding| format!("In Kubernetes, {}.", finding.message.as_str()).into())
+}
+
+pub(super) fn is_degraded(plan: &Document) -> bool {
+    let standing = plan.base.standing();
+    standing.healthy < standing.voters
+}
+
+fn is_routine(finding: &Finding, plan: &Document) -> bool {
+    match &*finding.code {
+        code::NO_SPARE_VOTER => !is_degraded(plan),
+        code::FORCED_SNAPSHOTS | code::API_SERVER_PAUSES => true,
+        code::UNDONE_BY_KUBEADM => is_about_departing_api_server(finding, plan),
+        _ => plan.findings.iter().any(|refusal| is_refused_by(finding, refusal)),
+    }
+}
+
+/// The warning about an invalid value has its place in the file, and the refusal has the same words.
+fn is_refused_by(warning: &Finding, refusal: &Finding) -> bool {
+    (&*warning.code, &*refusal.code) == (code::INVALID_VALUE, code::INVALID_SETTINGS)
+        && refusal.details.contains(&warning.message)
+}
