@@ -56,6 +56,11 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 }
 
 impl Alternative {
+    pub(super) fn footnote(self) -> Option<&'static str> {
+        (self == Self::MoveLeader)
+            .then_some("If the leader changes, leadership is moved before that member stops.")
+    }
+
     pub(super) const fn short(self) -> &'static str {
         match self {
             Self::MoveLeader | Self::MoveLeaderToTrusted => "may move leadership",
@@ -76,7 +81,7 @@ impl Alternative {
             Self::RenameUnseenData => {
                 "only renames the data, which cannot be compared, unless the host has no room to keep it"
             }
-            Self::RenameData => "only renames the data if its hash could not be compared",
+            Self::RenameData => "keeps the old data if it cannot be verified",
         }
     }
 }

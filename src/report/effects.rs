@@ -1,11 +1,11 @@
 //! What `apply` does at a step besides what its title says, in the order in which it happens.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::Text;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
-use crate::evidence::hosts::Owner;
+use crate::evidence::hosts::{DataState, HostFacts, Owner};
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
@@ -17,6 +17,8 @@ struct Effect {
     /// What a later step says in place of the same words.
     short: String,
     words: String,
+    /// If it is harmless and may happen in any plan: the sentence that says so once, below all steps.
+    footnote: Option<&'static str>,
 }
 
 /// The effects of one step after the other. What an earlier step has described is said in short.
@@ -27,18 +29,26 @@ pub(super) struct Effects<'p> {
     preparations: Vec<(&'p Step, Preparation)>,
     /// The words that each short form stood for last.
     described: BTreeMap<String, String>,
+    /// Those of the steps so far.
+    pub footnotes: BTreeSet<&'static str>,
 }
 
 impl<'p> Effects<'p> {
     pub(super) fn new(plan: &'p Document, reader: Reader, depth: Depth) -> Self {
         let (preparations, described) = (plan.preparations(), BTreeMap::new());
-        Self { plan, reader, depth, preparations, described }
+        Self { plan, reader, depth, preparations, described, footnotes: BTreeSet::new() }
     }
 
     /// The lines below a step in the table.
     pub(super) fn lines(&mut self, step: &Step) -> Vec<Text> {
         let (mut lines, mut follows_short) = (Vec::<String>::new(), false);
-        for Effect { short, words } in self.of_step(step, settings::at_step(self.plan, step)) {
+        for Effect { short, words, footnote } in
+            self.of_step(step, settings::at_step(self.plan, step))
+        {
+            if let Some(footnote) = footnote.filter(|_| self.depth == Depth::Normal) {
+                self.footnotes.insert(footnote);
+                continue;
+            }
             let is_known =
                 self.described.insert(short.clone(), words.clone()).as_ref() == Some(&words);
             match lines.last_mut() {
@@ -71,9 +81,19 @@ impl<'p> Effects<'p> {
         let hooks = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot];
         effects.extend(hooks.into_iter().filter_map(|hook| self.hook(hook, step)));
         let alternative = alternatives::of_step(plan, step);
-        effects.extend(alternative.map(|it| Effect::new(it.short(), it.words())));
+        effects.extend(
+            alternative.map(|it| Effect {
+                footnote: it.footnote(),
+                ..Effect::new(it.short(), it.words())
+            }),
+        );
         effects.extend(self.argument(step));
         effects.extend(settings.map(|words| Effect::new("applies the same settings", words)));
+        if settings::drops_others(plan, step) {
+            let footnote = Some("Each member starts with only the settings in the file.");
+            let words = "drops any setting that the file lacks";
+            effects.push(Effect { footnote, ..Effect::new("drops other settings", words) });
+        }
         effects.extend(self.enabled_unit(step));
         effects.extend(plan.version_to_put_back(step).map(|newer| {
             let words = format!("if this etcd fails, installs etcd {newer} again, and stops");
@@ -83,9 +103,13 @@ impl<'p> Effects<'p> {
             let words = "renames any data of a removed member there to `member.removed-ID`";
             effects.push(Effect::new("renames old data", words));
         }
-        if plan.may_restart_learner(step) {
+        // Only a plain unit is restarted.
+        if plan.may_restart_learner(step)
+            && self.host_of(step).is_none_or(|it| it.supervisor.plain_unit().is_some())
+        {
+            let footnote = Some("A new member that stalls after its snapshot is restarted once.");
             let words = "may restart it once, if etcd stalls after its snapshot";
-            effects.push(Effect::new("may restart it once", words));
+            effects.push(Effect { footnote, ..Effect::new("may restart it once", words) });
         }
         effects.extend(self.departure(step));
         effects.extend(self.hook(Hook::AfterStart, step));
@@ -103,9 +127,9 @@ impl<'p> Effects<'p> {
             Preparation::CopyAhead { .. } => {
                 Effect::new("serves during that copy", "the member still serves during that copy")
             }
-            Preparation::ForceSnapshots { .. } => {
-                snapshot("first makes the members write a raft snapshot")
-            }
+            Preparation::ForceSnapshots { .. } => snapshot(
+                "first makes the members write a raft snapshot, with entries that change no key",
+            ),
             Preparation::ShortenLog { .. } => snapshot(
                 "first makes the voters write a raft snapshot, so that the history does not fill a new member",
             ),
@@ -122,7 +146,7 @@ impl<'p> Effects<'p> {
         self.plan.steps_with(hook).find(|other| other.id == step.id)?;
         let when = if hook == Hook::AfterStart { "then" } else { "first" };
         let words = format!("{when} runs the hook `{hook}`: {program}");
-        Some(Effect { short: format!("{when} runs `{hook}`"), words })
+        Some(Effect::new(&format!("{when} runs `{hook}`"), words))
     }
 
     /// What is too long for the title.
@@ -164,6 +188,10 @@ impl<'p> Effects<'p> {
         ))
     }
 
+    fn host_of(&self, step: &Step) -> Option<&HostFacts> {
+        self.plan.sites()?.of_entry(&step.action.member)?.facts().ok()
+    }
+
     /// A host that comes back still has the data of its removed member, unless this plan has just cleared it.
     fn may_rename_removed_data(&self, step: &Step) -> bool {
         let (plan, Op::Start { at }) = (self.plan, step.op()) else { return false };
@@ -174,6 +202,9 @@ impl<'p> Effects<'p> {
         plan.purpose() == Purpose::Change
             && plan.topology.driver.capabilities().renames_removed_data
             && plan.is_join(step)
+            && self
+                .host_of(step)
+                .is_none_or(|facts| facts.data.state != DataState::Empty || facts.data.is_guess)
             && !plan.steps.iter().take(step.id).any(clears)
     }
 
@@ -198,6 +229,6 @@ impl<'p> Effects<'p> {
 
 impl Effect {
     fn new(short: &str, words: impl Into<String>) -> Self {
-        Self { short: short.to_owned(), words: words.into() }
+        Self { short: short.to_owned(), words: words.into(), footnote: None }
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn rows(plan: &Document) -> Vec<Row> {
         let is_unrecorded = steps.iter().any(|step| lacks_record(plan, step));
         let why = match is_unrecorded {
             true if plan.is_recovery() => " (the record of the old values was not read)",
-            true => " (without a record, every setting counts as new)",
+            true => " (the old values are not on record)",
             false => "",
         };
         rows.push(Row::new(Sign::Same, [format!("{}{why}:", members.join(", "))]));

@@ -1,11 +1,12 @@
 //! The settings that a plan writes: file by file if it has seen the hosts, and otherwise by name.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::code::OTHER_QUOTA;
 use crate::base::text::Text;
 use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{MemberChanges, SettingChange};
+use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
@@ -15,21 +16,34 @@ use crate::topology::{DriverKind, SettingsPolicy};
 pub(super) const TITLE: &str = "Settings";
 
 pub(super) fn section(plan: &Document) -> Option<Section> {
-    let mut rows = Vec::new();
-    for MemberChanges { member, host, data_dir, changes } in plan.settings().unwrap_or_default() {
-        for (file, changes) in SettingChange::by_file(changes) {
-            rows.push(Row::new(
-                Sign::Same,
-                [format!("{} on {}: {}", code(member), code(host), code(file))],
-            ));
-            for change in changes {
-                rows.extend(change.old_line().map(|line| Row::new(Sign::Remove, [code(line)])));
-                rows.extend(change.new_line().map(|line| Row::new(Sign::Add, [code(line)])));
-            }
+    let all = plan.settings().unwrap_or_default();
+    let mut files = BTreeMap::<_, Vec<_>>::new();
+    for member in all {
+        for (file, changes) in SettingChange::by_file(&member.changes) {
+            files.entry(file).or_default().push((member, changes));
         }
-        let volume =
-            data_dir.iter().map(|path| format!("with its data in {} on the host", code(path)));
-        rows.extend(volume.map(|words| Row::new(Sign::Same, [words])));
+    }
+    let mut rows = Vec::new();
+    for (file, mut members) in files {
+        members.sort_by_key(|(it, _)| (it.member.len(), &it.member));
+        // What all hosts have in common is shown once.
+        let is_common = |change: &&SettingChange| {
+            members.len() > 1
+                && members.iter().all(|(_, own)| own.iter().any(|it| it.diff().eq(change.diff())))
+        };
+        let names: Vec<_> = members.iter().map(|(it, _)| code(&it.member)).collect();
+        let common = members.iter().take(1).flat_map(|(_, own)| own).copied().filter(is_common);
+        rows.extend(diff(&names.join(", "), file, common));
+        for (MemberChanges { member, host, .. }, changes) in &members {
+            let own = changes.iter().copied().filter(|change| !is_common(change));
+            rows.extend(diff(&format!("{} on {}", code(member), code(host)), file, own));
+        }
+    }
+    for (member, path) in all.iter().filter_map(|it| Some((&it.member, it.data_dir.as_ref()?))) {
+        rows.push(Row::new(
+            Sign::Same,
+            [format!("{} keeps its data in {} on the host", code(member), code(path))],
+        ));
     }
     if rows.is_empty() {
         rows = recorded_settings::rows(plan);
@@ -37,11 +51,19 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
     Section::diff(TITLE, rows)
 }
 
+fn diff<'c>(whose: &str, file: &str, changes: impl Iterator<Item = &'c SettingChange>) -> Vec<Row> {
+    let lines = changes.flat_map(|it| [(Sign::Remove, it.old_line()), (Sign::Add, it.new_line())]);
+    let rows: Vec<_> =
+        lines.filter_map(|(sign, line)| Some(Row::new(sign, [code(line?)]))).collect();
+    let heading = rows.first().map(|_| Row::new(Sign::Same, [format!("{whose}: {}", code(file))]));
+    heading.into_iter().chain(rows).collect()
+}
+
 /// Whether reading the hosts would show a diff in place of the names of settings.
 pub(super) fn could_show_diff(plan: &Document) -> bool {
     plan.topology.driver.capabilities().probes_hosts
         && !plan.is_recovery()
-        && plan.steps.iter().any(|step| at_step(plan, step).is_some())
+        && plan.steps.iter().any(|step| possible_change(plan, step, &BTreeSet::new()).is_some())
 }
 
 /// What a start may do to its member's settings. Those in the section above are not named again.
@@ -83,9 +105,16 @@ fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Op
         if value.is_empty() { &mut removed } else { &mut set }.insert(code(name));
     }
     set.extend(entry.own_listeners().map(|(name, _)| code(name)));
-    let (set, removed) = (&set - shown, &removed - shown);
-    let mut parts =
-        Vec::from_iter((!shown.is_empty()).then(|| "applies the settings above".into()));
+    // The record shows which settings change, unless they are secret.
+    if plan.settings_base().is_some() {
+        let changed: Vec<_> =
+            plan.shown_settings(step).into_iter().map(|it| code(it.key)).collect();
+        for (key, _) in settings_of(&entry).into_iter().filter(|(_, value)| value != WITHHELD) {
+            set.retain(|name| *name != code(&key) || changed.contains(name));
+        }
+        removed.retain(|name| changed.contains(name));
+    }
+    let (set, removed, mut parts) = (&set - shown, &removed - shown, Vec::new());
     let joined = |names: BTreeSet<String>| Vec::from_iter(names).join(", ");
     if !set.is_empty() {
         parts.push(format!("sets {} as in the file", joined(set)));
@@ -93,18 +122,21 @@ fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Op
     if !removed.is_empty() {
         parts.push(format!("removes {}", joined(removed)));
     }
-    let has_run = plan.purpose() != Purpose::Bootstrap && step.member_id.is_some();
-    let has_peers = plan.purpose() != Purpose::Bootstrap;
-    match topology.driver.kind {
-        DriverKind::Process if has_run => {
-            parts.push("drops any setting that the file lacks".into());
-        }
-        DriverKind::Ssh if has_peers && !has_run => {
-            parts.push("copies missing settings from a peer".into());
-        }
-        _ => {}
+    if topology.driver.kind == DriverKind::Ssh
+        && plan.purpose() != Purpose::Bootstrap
+        && step.member_id.is_none()
+    {
+        parts.push("copies missing settings from a peer".into());
     }
     (!parts.is_empty()).then(|| parts.join(", and "))
+}
+
+/// A local process gets no other settings than the file's.
+pub(super) fn drops_others(plan: &Document, step: &Step) -> bool {
+    plan.topology.driver.kind == DriverKind::Process
+        && plan.purpose() != Purpose::Bootstrap
+        && step.op().applies_settings()
+        && step.member_id.is_some()
 }
 
 /// Notes what was not compared, so that "No changes" is not taken to cover it.

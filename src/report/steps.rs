@@ -36,6 +36,7 @@ pub(super) fn steps(plan: &Document, reader: Reader, depth: Depth) -> Option<Sec
     if last.after != last.lowest {
         rows.push(moment("afterwards").at(last.after));
     }
+    rows.extend(effects.footnotes.into_iter().map(|words| remark(words.into())));
     let columns = vec![Column::Number(""), Column::Text("step")];
     Some(Section { title: "Steps", depth: Depth::Normal, columns, rows })
 }
