@@ -32,6 +32,7 @@ pub(crate) mod make;
 mod new_cluster;
 mod new_cluster_joins;
 pub mod order;
+pub(crate) mod outline;
 pub(crate) mod preflight;
 pub(crate) mod preparation;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]

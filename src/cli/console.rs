@@ -17,6 +17,7 @@ use terminal_size::{Width, terminal_size_of};
 use textwrap::{Options, WordSeparator, WordSplitter};
 
 use crate::base::finding::Finding;
+use crate::base::finding::code::CANCELLED;
 use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::invocation::Invocation;
 use crate::cli::{Exit, diagnostic};
@@ -149,6 +150,8 @@ impl Console {
         self.final_result.inspect(|result| result.add_findings(findings));
         if self.reports_json && !findings.is_empty() {
             write_stderr(&format!("{:#}\n", json!({ "diagnostics": diagnostics(findings) })));
+        } else if findings == [cancelled()] {
+            write_stderr(&format!("Apply cancelled. Nothing was changed.  [{CANCELLED}]\n"));
         } else {
             write_stderr(&self.drawn(findings));
         }
@@ -201,6 +204,11 @@ impl Terminal for Console {
     fn warn(&self, warning: Finding) {
         self.report(&[warning]);
     }
+}
+
+/// The operator has answered a prompt with "no", which is no error to report.
+pub(super) fn cancelled() -> Finding {
+    Finding::error(CANCELLED, "cancelled: nothing was changed")
 }
 
 /// Applies `--color`, which overrides the environment.

@@ -4,6 +4,8 @@
 pub(crate) const USAGE: &str = "E0001";
 /// A question needs an answer, but there is nobody to ask.
 pub(crate) const CANNOT_ASK: &str = "E0005";
+/// The operator did not confirm.
+pub(crate) const CANCELLED: &str = "E0007";
 /// The cluster has no quorum.
 pub(crate) const QUORUM_LOST: &str = "E0301";
 /// This machine sees no quorum.

@@ -2,12 +2,12 @@
 
 use crate::base::finding::{Finding, code};
 use crate::cli::args::Apply;
-use crate::cli::console::Console;
-use crate::cluster::action::Origin;
+use crate::cli::console::{Console, cancelled};
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::document::Document;
+use crate::plan::outline::{outline, restores_backup};
 use crate::plan::purpose::Purpose;
 use crate::report::concerns_data_or_tls;
 
@@ -24,7 +24,6 @@ pub(super) fn check_can_ask(args: &Apply, console: Console) -> Result<(), Findin
     Ok(())
 }
 
-/// Asks for the cluster's name if the plan removes a voter or lowers fault tolerance, otherwise for `yes`.
 pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result<(), Finding> {
     if plan.purpose() == Purpose::Destroy {
         return confirm_destruction(&plan.topology.cluster.name, args, console);
@@ -42,31 +41,30 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
         .help(format!("if these members are gone for good, pass `{flags}`")));
     }
     for lost in unconfirmed() {
-        ask(&format!("{} If it is gone for good,", unseen(lost)), lost, console)?;
+        ask(&[unseen(lost)], "If it is gone for good,", &[lost], console)?;
     }
-    if args.yes {
-        return Ok(());
-    }
-    let (effect, answer) = question(plan);
-    ask(&format!("{effect}. To continue,"), answer, console)
+    confirm_all([plan].into_iter(), args, console)
 }
 
-/// Asks once for several clusters: for the last name that one of them would ask for, and otherwise for `yes`.
+/// Asks once: for the name of the last cluster that loses a member, data or writes, and otherwise for `yes`.
 pub(super) fn confirm_all<'p>(
     plans: impl Iterator<Item = &'p Document>,
     args: &Apply,
     console: Console,
 ) -> Result<(), Finding> {
-    let questions: Vec<_> = plans.filter(|plan| plan.needs_run()).map(question).collect();
-    if args.yes || questions.is_empty() {
+    let plans: Vec<_> = plans.filter(|plan| plan.needs_run()).collect();
+    if args.yes || plans.is_empty() {
         return Ok(());
     }
-    console.note("");
-    for (effect, _) in &questions {
-        console.note(format!("{effect}."));
-    }
-    let name = questions.iter().map(|(_, answer)| *answer).rfind(|answer| *answer != "yes");
-    ask("To apply all of this in that order,", name.unwrap_or("yes"), console)
+    let name = |plan: &&'p Document| plan.topology.cluster.name.as_str();
+    let answers = match plans.iter().rfind(|plan| needs_name(plan)) {
+        Some(plan) => vec![name(plan)],
+        None => ["yes"].into_iter().chain(plans.iter().map(name)).collect(),
+    };
+    let lead =
+        if plans.len() == 1 { "To continue," } else { "To apply all of this in that order," };
+    let lines: Vec<_> = plans.into_iter().map(summary).collect();
+    ask(&lines, lead, &answers, console)
 }
 
 /// One prompt covers several clusters, but not a danger to data or TLS that has come up since.
@@ -83,36 +81,41 @@ pub(super) fn check_was_confirmed(plan: &Document, confirmed: &[Finding]) -> Res
     if refusal.details.is_empty() { Ok(()) } else { Err(refusal) }
 }
 
-/// What a plan does, and what must be typed for it.
-fn question(plan: &Document) -> (String, &str) {
-    let cluster = plan.topology.cluster.name.as_str();
-    // A recovery drops voters too, without a `remove` step.
-    let leaving = plan.turnover().leaving;
-    let voters = plan.base.voters().filter(|voter| leaving.contains(&plan.name(voter)));
-    let mut removed: Vec<_> = voters.map(ToString::to_string).collect();
-    removed.sort();
-    let (now, least) = (plan.base.standing().can_lose(), plan.summary.min_can_lose);
-    if plan.purpose() == Purpose::RollBack {
-        (format!("This stops `{cluster}`, and discards all writes after the backup"), cluster)
-    } else if plan.purpose() == Purpose::Bootstrap {
-        (format!("This creates `{cluster}`"), "yes")
-    } else if plan.steps.iter().any(restores_backup) {
-        (format!("This restores `{cluster}`, and discards all writes after the backup"), cluster)
-    } else if !removed.is_empty() {
-        (format!("This removes {} from `{cluster}`", removed.join(" and ")), cluster)
-    } else if least < now {
-        let standing = match least {
-            ..0 => "takes no writes for a while".to_owned(),
-            _ => format!("can lose {least} instead of {now} for a while"),
-        };
-        (format!("`{cluster}` {standing}"), cluster)
-    } else {
-        (format!("This changes `{cluster}`"), "yes")
-    }
+/// What a plan does, and what it costs.
+fn summary(plan: &Document) -> String {
+    let cost = loss(plan).or_else(|| {
+        let is_tight = plan.summary.min_can_lose == 0 && plan.base.standing().can_lose() > 0;
+        is_tight.then(|| "Meanwhile, one more failure stops the cluster.".to_owned())
+    });
+    let cluster = &plan.topology.cluster.name;
+    format!("In `{cluster}`, this will {}. {}", outline(plan), cost.unwrap_or_default())
+        .trim_end()
+        .to_owned()
 }
 
-fn restores_backup(step: &Step) -> bool {
-    matches!(step.op(), Op::Restore { from: Origin::Backup { .. }, .. })
+fn needs_name(plan: &Document) -> bool {
+    loss(plan).is_some() || !plan.turnover().leaving.is_empty()
+}
+
+/// The data or the writes that a plan gives up.
+fn loss(plan: &Document) -> Option<String> {
+    let stops_writes =
+        plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.limits.allow_outage);
+    let deletes =
+        |step: &Step| matches!(step.op(), Op::Wipe { .. }) && plan.relocated_by(step).is_none();
+    let losses = [
+        (restores_backup(plan), "All writes after the backup are lost."),
+        (
+            !restores_backup(plan) && plan.has_step(Op::replaces_cluster),
+            "Only one member's data is used.",
+        ),
+        (stops_writes && plan.purpose() != Purpose::Bootstrap, "Writes stop for a while."),
+        (plan.steps.iter().any(deletes), "The old data is deleted."),
+        (plan.has_step(|op| matches!(op, Op::Compact { .. })), "Old revisions are discarded."),
+    ];
+    let losses: Vec<_> =
+        losses.into_iter().filter_map(|(applies, words)| applies.then_some(words)).collect();
+    (!losses.is_empty()).then(|| losses.join(" "))
 }
 
 /// `--yes` may stand in a script that is run with another file, so it does not replace the name.
@@ -120,12 +123,13 @@ fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<
     match &args.confirm_destroy {
         Some(name) if name == cluster => Ok(()),
         Some(name) => Err(Finding::error(
-            "E0007",
+            code::CANCELLED,
             format!("cancelled: this plan destroys `{cluster}`, not `{name}`; nothing was changed"),
         )),
         None if console.can_ask => ask(
-            &format!("This stops every member of `{cluster}` for good. To continue,"),
-            cluster,
+            &[format!("This stops every member of `{cluster}` for good.")],
+            "To continue,",
+            &[cluster],
             console,
         ),
         None => Err(Finding::error(
@@ -139,19 +143,23 @@ fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<
     }
 }
 
-fn ask(question: &str, answer: &str, console: Console) -> Result<(), Finding> {
+/// The prompt shows the first of the `answers`.
+fn ask(lines: &[String], lead: &str, answers: &[&str], console: Console) -> Result<(), Finding> {
+    let (console, answer) =
+        (Console { is_quiet: false, ..console }, answers.first().unwrap_or(&"yes"));
     console.note("");
-    let mut typed = console.ask(format!("{question} type `{answer}`"));
-    // The operator has agreed out of habit, and need not wait for the plan a second time.
-    let is_habit = |typed: &str| typed != answer && matches!(&*typed.to_lowercase(), "y" | "yes");
-    if typed.as_deref().is_some_and(is_habit) {
-        let what = if answer == "yes" { "exactly" } else { "the name" };
-        typed =
-            console.ask(format!("That is not enough here. To continue, type {what} `{answer}`"));
+    for line in lines {
+        console.note(line);
     }
-    if typed.as_deref() == Some(answer) {
+    let mut typed = console.ask(format!("{lead} type `{answer}`")).unwrap_or_default();
+    // The operator has agreed out of habit, and need not wait for the plan a second time.
+    if !answers.contains(&&*typed) && matches!(&*typed.to_lowercase(), "y" | "yes") {
+        typed = console
+            .ask(format!("Only `{answer}` is accepted. To continue, type it"))
+            .unwrap_or_default();
+    }
+    if answers.contains(&&*typed) {
         return Ok(());
     }
-    Err(Finding::error("E0007", "cancelled: the answer did not match; nothing was changed")
-        .detail(format!("the command was `{}`", console.invocation.command_line(&["apply"], &[]))))
+    Err(cancelled())
 }

@@ -1,0 +1,67 @@
+//! What a plan does, in a few words: for the prompt, and for the record of the last apply.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::action::Origin;
+use crate::cluster::op::Op;
+use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
+
+/// As in "add m4, remove m3" or "restart 3 members".
+pub(crate) fn outline(plan: &Document) -> String {
+    let whole = match plan.purpose() {
+        Purpose::Bootstrap => Some("create the cluster"),
+        Purpose::Destroy => Some("stop all members"),
+        _ if restores_backup(plan) => Some("restore a backup"),
+        _ if plan.has_step(Op::replaces_cluster) => Some("recover the cluster"),
+        _ if plan.steps.is_empty() => Some("update the records and run pending hooks"),
+        _ => None,
+    };
+    if let Some(whole) = whole {
+        return whole.to_owned();
+    }
+    let mut parts = Vec::<(&str, BTreeSet<String>)>::new();
+    for step in &plan.steps {
+        let live = step.member_id.and_then(|id| plan.base.member(id));
+        let has =
+            |kind: fn(Op<'_>) -> bool| plan.steps_of(&step.action.member).any(|it| kind(it.op()));
+        let name = live
+            .filter(|it| it.name.is_some())
+            .map_or(step.action.member.to_string(), ToString::to_string);
+        let (verb, object) = match step.op() {
+            Op::AddLearner { .. } => ("add", name),
+            Op::Remove => ("remove", name),
+            Op::UpdatePeerUrls { .. } => ("move", name),
+            Op::Promote if live.is_some() => ("promote", name),
+            Op::Start { .. } if live.is_some() && !has(|op| matches!(op, Op::MoveData { .. })) => {
+                ("start", name)
+            }
+            Op::Restart { version, .. } => match version.zip(live.and_then(|it| it.version)) {
+                Some((to, from)) if to > from => ("upgrade", name),
+                Some((to, from)) if to < from => ("downgrade", name),
+                _ => ("restart", name),
+            },
+            Op::Reboot { .. } => ("reboot", name),
+            Op::Defragment { .. } => ("defragment", name),
+            Op::Compact { .. } => ("compact", "the history".to_owned()),
+            Op::Disarm { alarm } => ("disarm", format!("the {alarm} alarm")),
+            Op::CancelDowngrade => ("cancel", "the downgrade".to_owned()),
+            _ => continue,
+        };
+        match parts.iter_mut().find(|(known, _)| *known == verb) {
+            Some((_, objects)) => _ = objects.insert(object),
+            None => parts.push((verb, [object].into())),
+        }
+    }
+    let parts = parts.into_iter().map(|(verb, objects)| match objects.len() {
+        count @ 3.. if verb != "remove" => format!("{verb} {count} members"),
+        _ => format!("{verb} {}", Vec::from_iter(objects).join(" and ")),
+    });
+    parts
+        .reduce(|all, part| format!("{all}, {part}"))
+        .unwrap_or_else(|| "run the remaining steps".into())
+}
+
+pub(crate) fn restores_backup(plan: &Document) -> bool {
+    plan.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, .. }))
+}
