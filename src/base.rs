@@ -1,6 +1,7 @@
 //! Values that all other folders use, and how they are read and written.
 
 pub mod amount;
+pub(crate) mod awaited;
 pub(crate) mod exit_code;
 pub mod finding;
 pub(crate) mod help;

@@ -3,6 +3,7 @@
 //! Every command is a function `run(args, console) -> Result<Exit, Vec<Finding>>`. What it returns as
 //! an error is printed, and decides the exit code.
 
+mod activity;
 mod apply;
 mod args;
 mod backup;
@@ -62,10 +63,17 @@ pub fn main() -> ExitCode {
             let log = bug_report::start_log();
             console.can_redraw &= !cli.quiet && !debug_log::is_on();
             console.reports_json = cli.command.fails_in_json();
+            if !cli.quiet && (console.can_redraw || !console.reports_json) {
+                activity::display(console.can_redraw);
+            }
+            if cli.command.reads_cluster() {
+                activity::begin("Reading the cluster");
+            }
             log.map_err(Vec::from).and_then(|()| run(&cli.command, console))
         }
         Err(error) => help(&error, console),
     };
+    activity::set(None);
     ExitCode::from(ended.unwrap_or_else(|findings| console.fail(&findings)).code())
 }
 

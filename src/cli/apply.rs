@@ -29,7 +29,7 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
-use crate::cli::{Exit, block_on, fleet};
+use crate::cli::{Exit, activity, block_on, fleet};
 use crate::etcd::Cluster;
 use crate::evidence::hosts::HostSection;
 use crate::gather::look::look;
@@ -211,6 +211,7 @@ impl OneApply<'_> {
         machines: Machines,
     ) -> Result<Exit, Vec<Finding>> {
         let Self { args, recorder, mut console, .. } = self;
+        activity::begin("Preparing the first step");
         let disks =
             prepare_recovery(plan, &mut options, &*cluster, &machines, &mut console).await?;
         let lock = (args.lock == Lock::Etcd).then_some(args.lock_timeout.0);
@@ -228,6 +229,7 @@ impl OneApply<'_> {
         recorder.begin_run();
         let end = run_session(plan, options, &flags, &mut access, &mut progress).await;
         let say = &mut |line| console.note(line);
+        activity::begin("Verifying the cluster");
         let ending = Ending::after(plan, end, !args.no_verify, &access, say).await;
         if ending.has_acted
             && let Some(why) = ending.result.as_ref().ok().and_then(reservation)

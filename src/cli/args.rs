@@ -185,6 +185,23 @@ fn host_and_port(text: &str) -> Result<String, &'static str> {
 }
 
 impl Command {
+    /// Whether it begins by waiting for etcd or the hosts. `--watch` has its own display.
+    pub(super) const fn reads_cluster(&self) -> bool {
+        use Command::{Adopt, Apply, Backup, Ci, Doctor, Observe, Plan, Recover};
+        matches!(
+            self,
+            Plan(_)
+                | Apply(_)
+                | Doctor(_)
+                | Observe(_)
+                | Adopt(_)
+                | Backup(_)
+                | Recover(_)
+                | Ci(_)
+                | Self::Status(Status { watch: None, .. })
+        )
+    }
+
     /// Whether its errors are printed as JSON. Those of `plan` and `show` are text in every format.
     pub(super) fn fails_in_json(&self) -> bool {
         match self {

@@ -113,7 +113,7 @@ async fn stream(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.keep.is_some() || args.etcdutl.is_some() || args.format != TextOrJson::Text {
         return Err(refused("`--keep`, `--etcdutl` and `--format` are for files").into());
     }
-    let out = console.binary_output()?.ok_or_else(|| refused("standard output is a terminal"))?;
+    let out = Console::binary_output()?.ok_or_else(|| refused("standard output is a terminal"))?;
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
     let live = sources(&cluster, args, wanted.as_ref(), console).await?;

@@ -13,19 +13,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anstyle::AnsiColor;
 use serde_json::json;
-use terminal_size::{Width, terminal_size_of};
-use textwrap::{Options, WordSeparator, WordSplitter};
 
 use crate::base::finding::Finding;
 use crate::base::finding::code::CANCELLED;
 use crate::base::text::{Style, Text, acts, escaped};
+use crate::cli::activity::{WIDTH, around_output, around_prompt, columns};
 use crate::cli::invocation::Invocation;
 use crate::cli::{Exit, diagnostic};
 use crate::machines::Terminal;
 use crate::report::{diagnostics, without_repeats};
-
-/// Wider lines are hard to read.
-const WIDTH: usize = 100;
 
 /// Whether a write has found standard output closed.
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
@@ -70,13 +66,13 @@ impl Console {
 
     /// Prints the result of a command: a report, JSON, a script.
     pub(super) fn print(self, document: &str) -> Result<Exit, Vec<Finding>> {
-        self.redraw("");
         if self.final_result.is_some_and(FinalResult::is_printed) {
             write_stderr(document);
             return Ok(Exit::Done);
         }
         let mut stdout = anstream::stdout().lock();
-        match stdout.write_all(document.as_bytes()).and_then(|()| stdout.flush()) {
+        match around_output(|| stdout.write_all(document.as_bytes()).and_then(|()| stdout.flush()))
+        {
             // The reader closed the pipe: `etcdplan plan -f prod.yaml | head`.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
                 IS_CLOSED.store(true, Ordering::Relaxed);
@@ -90,8 +86,7 @@ impl Console {
     }
 
     /// Standard output, for a result that is not text. `None`: it is a terminal.
-    pub(super) fn binary_output(self) -> Result<Option<File>, Finding> {
-        self.redraw("");
+    pub(super) fn binary_output() -> Result<Option<File>, Finding> {
         let stdout = io::stdout().as_fd().try_clone_to_owned();
         let stdout = stdout
             .map_err(|error| Finding::error("E0002", "cannot write the result").detail(error))?;
@@ -117,7 +112,6 @@ impl Console {
         if self.is_quiet {
             return;
         }
-        self.redraw("");
         write_stderr(&format!("{}\n", paint(&line.into())));
     }
 
@@ -129,24 +123,14 @@ impl Console {
     }
 
     /// Prints lines without styling, so that they can be copied exactly.
-    pub(super) fn quote(self, lines: &str) {
-        self.redraw("");
+    pub(super) fn quote(lines: &str) {
         for line in lines.lines() {
             write_stderr(&format!("{}\n", escaped(line.to_owned())));
         }
     }
 
-    /// Draws a line that the next one replaces. A long one is wrapped, with room for the `^C` of the terminal.
-    pub(super) fn redraw(self, line: &str) {
-        if self.can_redraw {
-            // Bypass `anstream`, which would treat these escape sequences as colours.
-            let _ = io::stderr().write_all(redrawn(line, columns().saturating_sub(3)).as_bytes());
-        }
-    }
-
     /// Prints errors, refusals and warnings.
     pub(super) fn report(self, findings: &[Finding]) {
-        self.redraw("");
         self.final_result.inspect(|result| result.add_findings(findings));
         if self.reports_json && !findings.is_empty() {
             write_stderr(&format!("{:#}\n", json!({ "diagnostics": diagnostics(findings) })));
@@ -183,22 +167,23 @@ impl Console {
 
     /// Asks a question. `None`: the input has ended, or cannot be read.
     pub(super) fn ask(self, question: impl Into<Text>) -> Option<String> {
-        self.redraw("");
-        write_stderr(&format!("{}: ", paint(&question.into())));
         let mut answer = String::new();
-        let length = io::stdin().read_line(&mut answer).ok()?;
+        let length = self.prompt(&question.into(), || io::stdin().read_line(&mut answer))?;
         (length > 0).then(|| answer.trim().to_owned())
+    }
+
+    fn prompt<T>(self, question: &Text, read: impl FnOnce() -> io::Result<T>) -> Option<T> {
+        let ask = || {
+            write_stderr(&format!("{}: ", paint(question)));
+            read().ok()
+        };
+        self.can_ask.then(|| around_prompt(ask))?
     }
 }
 
 impl Terminal for Console {
     fn ask_secret(&self, question: Text) -> Option<String> {
-        if !self.can_ask {
-            return None;
-        }
-        self.redraw("");
-        write_stderr(&format!("{}: ", paint(&question)));
-        rpassword::read_password().ok()
+        self.prompt(&question, rpassword::read_password)
     }
 
     fn warn(&self, warning: Finding) {
@@ -231,36 +216,9 @@ pub(super) fn paint(text: &Text) -> String {
     })
 }
 
-/// Erases from the cursor's row downwards, and returns to that row, so that the next call erases all of this line.
-fn redrawn(line: &str, width: usize) -> String {
-    let options = Options::new(width)
-        .subsequent_indent("        ")
-        .word_separator(WordSeparator::AsciiSpace)
-        .word_splitter(WordSplitter::NoHyphenation);
-    let rows = textwrap::wrap(line, options);
-    format!("\r\x1b[J{}{}", rows.join("\r\n"), "\x1b[A".repeat(rows.len().saturating_sub(1)))
-}
-
-/// The width of the terminal.
-fn columns() -> usize {
-    terminal_size_of(io::stderr()).map_or(WIDTH, |(Width(columns), _)| columns.max(20).into())
-}
-
 fn write_stderr(text: &str) {
     // If standard error is closed, the failure cannot be reported anywhere.
-    let _ = anstream::stderr().write_all(text.as_bytes());
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_reason_for_a_wait_is_not_cut_off() {
-        assert_eq!(redrawn("", 40), "\r\x1b[J");
-        assert_eq!(
-            redrawn("  1  waiting: cannot reach https://etcd-1.example:2379", 40),
-            "\r\x1b[J  1  waiting: cannot reach\r\n        https://etcd-1.example:2379\x1b[A"
-        );
+    if !text.is_empty() {
+        let _ = around_output(|| anstream::stderr().write_all(text.as_bytes()));
     }
 }

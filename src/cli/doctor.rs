@@ -11,6 +11,7 @@ use crate::base::amount::{Size, date, seconds};
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
 use crate::base::text::Text;
+use crate::cli::activity;
 use crate::cli::args::{Doctor, DoctorFormat};
 use crate::cli::console::Console;
 use crate::cli::file::Wanted;
@@ -129,7 +130,7 @@ async fn measure(
             return Err(other.into());
         }
     }
-    console.redraw(&format!("Watching the members for {} s", args.window));
+    activity::begin("Measuring the members");
     let read_hosts = async |live| OptionFuture::from(source.map(|it| it.examine(Some(live)))).await;
     // The probes would disturb the measurements, which matter less in an outage than a quick answer.
     let is_well = before.members.iter().all(|member| member.health == Health::Healthy);
@@ -282,7 +283,7 @@ fn progress(work: String, Size(all): Size, console: Console) -> impl FnMut(u64) 
         let percent = (done.saturating_mul(100) / all.max(1)).min(100);
         if shown.replace(percent) != Some(percent) {
             let parts = u8::try_from(percent * u64::from(BAR) / 100).unwrap_or(BAR);
-            console.redraw(&format!("{work}  {}  {percent} % of {}", bar(parts), Size(all)));
+            activity::retitle(format!("{work}  {}  {percent} % of {}", bar(parts), Size(all)));
         }
     }
 }

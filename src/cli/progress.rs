@@ -5,23 +5,23 @@
 //! ```text
 //!   ✓ 1  add infra3 as a learner               3 voters, can lose 1   200ms
 //!   ✓ 2  start infra3 (by hand)                3 voters, can lose 1   9s
-//!   ⠹ 3  promote infra3 when it is in sync     waiting: infra3: 2310 entries behind the leader   4s
+//!   ⠹ 3  promote infra3 when it is in sync: waiting: infra3: 2310 entries behind the leader   4s
 //! ```
 //!
 //! Without a terminal, one log line per event.
 
 use std::io::{self, Write as _};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tempfile::Builder;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::Instant;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
+use crate::cli::activity::{self, Activity};
 use crate::cli::console::Console;
 use crate::cli::diagnostic::is_unicode;
 use crate::cluster::action::Action;
@@ -30,9 +30,6 @@ use crate::cluster::quorum::Standing;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::document::Document;
 use crate::report::{bare, checked_title, counted};
-
-/// How often the log repeats what a step is waiting for.
-const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How often the log says how far a copy is.
 const COPY_INTERVAL: Duration = Duration::from_secs(10);
@@ -115,7 +112,6 @@ fn expected_effect(action: &Action) -> Option<String> {
 }
 
 impl Operator for ProgressView {
-    /// Called at every observation, which also advances the spinner.
     fn show(&mut self, event: Event<'_>) {
         match event {
             Event::Look(..) | Event::Answer(_) => {}
@@ -129,15 +125,23 @@ impl Operator for ProgressView {
         }
         match event {
             Event::Look(done, standing) => {
+                if done > self.seen {
+                    activity::begin("Checking the cluster");
+                }
                 (self.seen, self.standing) = (done, standing);
             }
             Event::Act(action) => {
                 self.expected = expected_effect(action).map(|effect| (effect, None));
-                self.wait("");
+                let awaited = match (&self.expected, action.host_task()) {
+                    (Some((effect, _)), _) => effect,
+                    (None, Some(_)) => "the host",
+                    (None, None) => "etcd",
+                };
+                self.wait(format!("waiting for {awaited}"));
             }
             Event::Wait([finding, ..]) => {
                 let reason = self.reason_to_wait(finding);
-                self.wait(&reason);
+                self.wait(reason);
             }
             Event::Script(script) => self.hand_over(script),
             Event::Output(line) => self.console.note(format!("    {}", line.as_str())),
@@ -157,11 +161,14 @@ impl Operator for ProgressView {
     }
 
     fn show_copy(&mut self, progress: &CopyProgress) {
-        let time = self.began.get_or_insert_with(Instant::now).elapsed();
+        let since = *self.began.get_or_insert_with(Instant::now);
         if self.console.can_redraw {
             let bar = bar(progress.parts_done(BAR));
-            self.console.redraw(&format!("    {:>2}  {bar}  {progress}", self.done + 1));
-        } else if time > SOON && self.logged.is_none_or(|logged| logged.elapsed() > COPY_INTERVAL) {
+            let title = format!("{:>2}  {bar}", self.done + 1);
+            activity::set(Some(Activity { title, reason: Some(progress.to_string()), since }));
+        } else if since.elapsed() > SOON
+            && self.logged.is_none_or(|logged| logged.elapsed() > COPY_INTERVAL)
+        {
             self.logged = Some(Instant::now());
             self.log(&progress.to_string());
         }
@@ -225,7 +232,7 @@ impl ProgressView {
             console.note(format!("        `ssh {host} sudo sh < {path}`"));
         } else {
             console.note("    The following script does that. Run it there as root:");
-            console.quote(&text);
+            Console::quote(&text);
         }
     }
 
@@ -249,20 +256,18 @@ impl ProgressView {
     }
 
     /// Shows that the current step is in progress, and what it is waiting for.
-    fn wait(&mut self, reason: &str) {
-        let time = self.began.get_or_insert_with(Instant::now).elapsed();
-        if self.console.can_redraw {
-            let signs = if is_unicode() { "⠋⠙⠸⠴⠦⠇" } else { "|/-\\" };
-            let turn = usize::try_from(time.as_millis() / 100).unwrap_or_default();
-            let sign = signs.chars().cycle().nth(turn % 12).unwrap_or_default();
-            let (step, time) = (self.step(), TimeSpan::rounded(time));
-            return self.console.redraw(&format!("  {sign} {step}  {reason:20}   {time}"));
-        }
-        let is_due = self.logged.is_none_or(|logged| logged.elapsed() > LOG_INTERVAL);
-        if is_due && time > SOON && !reason.is_empty() {
+    fn wait(&mut self, reason: String) {
+        let since = *self.began.get_or_insert_with(Instant::now);
+        if !self.console.can_redraw && self.logged.is_none() && since.elapsed() > SOON {
             self.logged = Some(Instant::now());
-            self.log(reason);
+            self.log(&reason);
         }
+        let title = match self.steps.get(self.done) {
+            Some(_) if self.console.can_redraw => self.step().trim_end().to_owned(),
+            Some(step) => format!("[{}/{}] {step}", self.done + 1, self.steps.len()),
+            None => "Verifying the cluster".to_owned(),
+        };
+        activity::set(Some(Activity { title, reason: Some(reason), since }));
     }
 
     /// Reports the current step as done. An earlier run or an election may have left nothing to do.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::base::awaited::Awaited;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::machines::run_hook_or_exec::{Call, variables};
@@ -27,6 +28,7 @@ impl Machines {
             variables.insert("ETCDPLAN_VERSION".to_owned(), version.to_string());
         }
         let (program, member) = (plan.hooks().program(hook).unwrap_or_default(), job.name());
+        let _awaited = Awaited::new(&format!("the {hook} hook"));
         let on_line = &mut |_, line| say(self.secrets.hide(&format!("{member}: {line}").into()));
         Call { program, folder: &self.folder, variables }.run(limit, on_line).await.map_err(
             |problem| {

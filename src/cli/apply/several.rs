@@ -34,7 +34,7 @@ fn apply_all(
     roll_out(&mut rollout, args, recorder, console)?;
     let exit = rollout.exit();
     console.note("");
-    console.quote(&rollout::list(&rollout.rows(), &[]).replace("**", ""));
+    Console::quote(&rollout::list(&rollout.rows(), &[]).replace("**", ""));
     if let Some((index, cause)) = rollout.stop {
         let trouble = rollout.rows().into_iter().nth(index).and_then(|row| row.trouble);
         recorder.record_for(index, |result| result.set_stop(exit, trouble));

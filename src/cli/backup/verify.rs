@@ -14,6 +14,7 @@ use crate::base::amount::{Size, date, latency, now, seconds};
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::text::Text;
 use crate::cli::Exit;
+use crate::cli::activity;
 use crate::cli::args::{Backup, TextOrJson, Verify};
 use crate::cli::backup::newest::{BackupFile, select};
 use crate::cli::console::Console;
@@ -85,7 +86,7 @@ pub(super) async fn run(
             Vec::new()
         });
         for file in files {
-            console.redraw(&format!("Checking {}", Text::from(file.path.display()).as_str()));
+            activity::begin(format!("Checking {}", Text::from(file.path.display()).as_str()));
             let verified = match &programs {
                 Some(programs) => drill(&file.path, programs, console).await,
                 None => verify(&file.path, etcdutl).await,

@@ -29,7 +29,7 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
         (format!("{}\n\n{}", list(&rollout.rows(), &[]), way_on.unwrap_or_default()), exit)
     };
     job.set_outputs(rollout.stages.iter());
-    console.quote(&format!("\n{words}"));
+    Console::quote(&format!("\n{words}"));
     job.summarize(&words);
     Ok(exit)
 }

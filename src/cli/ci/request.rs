@@ -141,7 +141,7 @@ fn comment_on(
     let (id, earlier) = own_comment(&posted, job).map(|(it, comment)| (it.id, comment)).unzip();
     if planned.markdown.is_empty() {
         planned.markdown = format!("This {} changes no cluster's file.\n", job.noun);
-        console.quote(&planned.markdown);
+        Console::quote(&planned.markdown);
         if id.is_none() && notes.iter().all(Option::is_none) {
             return Ok(None);
         }

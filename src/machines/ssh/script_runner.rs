@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::base::amount::TimeSpan;
+use crate::base::awaited::Awaited;
 use crate::base::finding::Finding;
 use crate::evidence::debug_log::{self, Logged};
 use crate::machines::script::{Script, UNLIMITED, with_stderr};
@@ -36,6 +37,7 @@ pub(super) struct Call {
     /// What is reported if the script fails. Its help gives way to that of the script.
     failed: Finding,
     logged: Logged,
+    _awaited: Awaited,
 }
 
 impl SshClient {
@@ -79,20 +81,20 @@ impl SshClient {
         failed: Finding,
     ) -> Result<Call, Finding> {
         let mut slot = self.slot(host).lock_owned().await;
-        let host = host.to_owned();
+        let (awaited, host) = (Awaited::new(host), host.to_owned());
         // The script may hold secrets, so the log only says what it is for.
         let logged = Logged::begin(format!("ssh: {purpose} on `{host}`"));
         // The host may have rebooted since its last script. Every script may run twice.
         if let Some(mut shell) = slot.take()
             && shell.begin(script, BEGIN_TIMEOUT).await.is_ok()
         {
-            return Ok(Call { host, shell, slot, limit, failed, logged });
+            return Ok(Call { host, shell, slot, limit, failed, logged, _awaited: awaited });
         }
         let mut login = Logged::begin(format!("ssh: log in to `{host}`"));
         let shell = Box::pin(self.login.open(&host)).await;
         let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
         login.end_with(&shell.stderr, "ok");
-        let mut call = Call { host, shell, slot, limit, failed, logged };
+        let mut call = Call { host, shell, slot, limit, failed, logged, _awaited: awaited };
         match call.shell.begin(script, BEGIN_TIMEOUT).await {
             Ok(()) => Ok(call),
             Err(broken) => Err(call.explain(broken)),

@@ -96,7 +96,7 @@ impl Run<'_> {
         let unshown = several::results(stopped.into_iter().filter(|stage| stage.turn.is_none()));
         let _ = self.console.print(&unshown.render(Format::Text, false, self.console));
         let result = self.result(failure.as_ref(), &list(rows, &[]), &outside);
-        self.console.quote(&format!("\n{result}").replace("\n> ", "\n").replace("\n>", "\n"));
+        Console::quote(&format!("\n{result}").replace("\n> ", "\n").replace("\n>", "\n"));
         job.summarize(&result);
         job.summarize(&several::results(due).render(Format::Markdown, false, self.console));
         for line in warnings(rows).into_iter().chain(outside_line(&outside)) {

@@ -9,6 +9,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::base::awaited::Awaited;
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::machines::ssh::login::{FailedLogin, Login, Master, lost_connection};
@@ -54,6 +55,7 @@ impl Logins {
     /// Begins a login if the host needs one, and waits for a first login unless that is much slower than the others.
     /// `url` is what the host is needed for.
     pub(super) async fn log_in(&self, host: &str, url: &Url) {
+        let _awaited = Awaited::new(host);
         self.begin(host, url);
         let first_began = |states: &States| match states.get(host) {
             Some(State::FirstLogin { began }) => Some(*began),

@@ -1,0 +1,29 @@
+//! The hosts and programs that this process is waiting for, so that the progress line can name them.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+static ALL: Mutex<Vec<Weak<str>>> = Mutex::new(Vec::new());
+
+/// Something is awaited until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Awaited {
+    _name: Arc<str>,
+}
+
+impl Awaited {
+    pub(crate) fn new(name: &str) -> Self {
+        let (name, mut all) = (Arc::from(name), ALL.lock().unwrap_or_else(PoisonError::into_inner));
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&name));
+        Self { _name: name }
+    }
+
+    pub(crate) fn names() -> BTreeSet<Arc<str>> {
+        ALL.lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .iter()
+            .filter_map(Weak::upgrade)
+            .collect()
+    }
+}
