@@ -17,7 +17,9 @@ stop() {
   for manifest; do [ ! -e "$manifest" ] || park "$manifest"; done
   # The kubelet may be about to start it once more, so it must stay away for two seconds.
   quiet=0
-  for round in $(seq 120); do
+  round=0 deadline=$(($(date +%s) + 60))
+  while [ "$(date +%s)" -le "$deadline" ]; do
+    round=$((round + 1))
     pids=$(api_servers)
     if [ -z "$pids" ]; then quiet=$((quiet + 1)); else quiet=0; fi
     [ "$quiet" -lt 8 ] || return 0

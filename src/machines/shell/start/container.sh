@@ -81,7 +81,9 @@ restore_policy() {
 
 # An open WAL shows that etcd has passed its startup checks. A start that is only slow goes on by itself.
 await_container() {
-  for round in $(seq 240); do
+  round=0 deadline=$(($(date +%s) + 60))
+  while [ "$(date +%s)" -le "$deadline" ]; do
+    round=$((round + 1))
     [ -z "$(new_process)" ] || return 0
     if [ $((round % 4)) = 0 ] && has_exited; then
       container_log 2>&1 | last_words

@@ -12,7 +12,8 @@ END
     exec setsid "$ETCD" >>etcd.log 2>&1 9<&-
   ) &
   echo $! >etcd.pid
-  for _ in $(seq 50); do
+  deadline=$(($(date +%s) + 3))
+  while [ "$(date +%s)" -le "$deadline" ]; do
     sleep 0.04
     kill -0 $! 2>/dev/null || { tail -c "+$((begin + 1))" etcd.log | last_words && return "$EXITED"; }
     # etcd opens its WAL once it has passed its startup checks.

@@ -35,7 +35,8 @@ put_back() {
 # Whether a new etcd opens its log within so many seconds, and before four containers have failed.
 runs_within() {
   tries=
-  for _ in $(seq $(($1 * 4))); do
+  deadline=$(($(date +%s) + $1))
+  while [ "$(date +%s)" -le "$deadline" ]; do
     [ -z "$(new_process)" ] || return 0
     tries=$({ echo "$tries" && pod_logs; } | sort -u)
     [ "$(echo "$tries" | grep -c .)" -lt 5 ] || return 1

@@ -5,12 +5,13 @@ start_unit() {
   request_start
   # The systemd job ends when etcd is ready or has failed once. Without a quorum etcd is never ready, so an
   # open WAL also counts: it shows that etcd has passed its startup checks.
-  for round in $(seq 300); do
+  began=$(date +%s)
+  while [ "$(date +%s)" -le $((began + 30)) ]; do
     invocation=$(property InvocationID)
     [ -n "$(property Job)" ] || break
     opened=$(find "/proc/$(property MainPID)/fd" -lname '*.wal' 2>/dev/null || true)
     if [ -n "$opened" ]; then
-      [ "$round" -lt 20 ] || break
+      [ "$(date +%s)" -le $((began + 2)) ] || break
       # A learner may now stall for 7 s, which the run ends with a restart.
       if [ "$IS_NEW" = yes ] && has_installed_snapshot; then break; fi
     fi

@@ -1,17 +1,19 @@
 # Stops every process that uses the data. TERM lets etcd transfer leadership and close its database. KILL
 # follows if the process does not exit.
 stop_etcd() {
-  for round in $(seq 400); do
+  signal=TERM kill_at=$(($(date +%s) + 15)) give_up_at=
+  while :; do
     pids=$(processes)
     [ -n "$pids" ] || return 0
-    case $round in
-    1) signal=TERM ;;
-    300) signal=KILL ;;
-    *) signal=0 ;;
-    esac
+    if [ -n "$give_up_at" ]; then
+      [ "$(date +%s)" -le "$give_up_at" ] ||
+        fail "process $pids does not exit" "check what the process is waiting for: its disk may be hanging"
+    elif [ "$(date +%s)" -gt "$kill_at" ]; then
+      signal=KILL give_up_at=$(($(date +%s) + 15))
+    fi
     # shellcheck disable=SC2086 # there may be several
     kill -s $signal $pids 2>/dev/null || true
+    signal=0
     sleep 0.05
   done
-  fail "process $pids does not exit" "check what the process is waiting for: its disk may be hanging"
 }
