@@ -11,11 +11,13 @@ mod bug_report;
 mod ci;
 mod connection;
 mod console;
+mod default_file;
 mod diagnostic;
 mod doctor;
 mod explain;
 mod file;
 mod fleet;
+mod guesses;
 mod hosts;
 mod invocation;
 mod journals;
@@ -31,8 +33,9 @@ mod status;
 mod unfinished;
 mod validate;
 
-use std::fs;
+use std::ffi::OsString;
 use std::process::ExitCode;
+use std::{env, fs};
 
 use clap::{CommandFactory as _, FromArgMatches as _};
 use schemars::schema_for;
@@ -52,11 +55,15 @@ pub fn main() -> ExitCode {
     bug_report::explain_panics();
     // Installed completion scripts of the first release ask the program on every TAB.
     clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
-    let matches = Cli::command().try_get_matches();
+    let mut words: Vec<_> = env::args_os().collect();
+    let default_file = guesses::refuse_misread_flag(&words)
+        .and_then(|()| default_file::add_to(&mut words, Cli::command()));
+    let matches = Cli::command().try_get_matches_from(&words);
     let invocation = Invocation::new(Cli::command(), matches.as_ref().cloned().unwrap_or_default());
     let mut console = Console::new(Box::leak(Box::new(invocation)));
-    let ended = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => {
+    let ended = match (default_file, matches.and_then(|matches| Cli::from_arg_matches(&matches))) {
+        (Err(why), _) => Err(why.into()),
+        (Ok(default_file), Ok(cli)) => {
             console::use_colour(cli.color);
             console.is_quiet = cli.quiet;
             console.can_ask &= !cli.no_input;
@@ -66,22 +73,31 @@ pub fn main() -> ExitCode {
             if !cli.quiet && (console.can_redraw || !console.reports_json) {
                 activity::display(console.can_redraw);
             }
+            if let Some(file) = default_file {
+                console.early_result(format!("Using `{}`.", file.display()));
+            }
+            console.report(guesses::surprising_path(&cli.command).as_slice());
             if cli.command.reads_cluster() {
                 activity::begin("Reading the cluster");
             }
             log.map_err(Vec::from).and_then(|()| run(&cli.command, console))
         }
-        Err(error) => help(&error, console),
+        (_, Err(error)) => help(&error, &words, console),
     };
     activity::set(None);
     ExitCode::from(ended.unwrap_or_else(|findings| console.fail(&findings)).code())
 }
 
 /// Prints the help that was asked for, or returns what is wrong with the command line.
-fn help(error: &clap::Error, console: Console) -> Result<Exit, Vec<Finding>> {
-    use clap::error::ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand as NoCommand;
+fn help(error: &clap::Error, words: &[OsString], console: Console) -> Result<Exit, Vec<Finding>> {
+    use clap::error::ErrorKind::{
+        DisplayHelpOnMissingArgumentOrSubcommand as NoCommand, MissingRequiredArgument,
+    };
     if error.use_stderr() && error.kind() != NoCommand {
-        return Err(diagnostic::usage(error).into());
+        let unused =
+            default_file::why_unused(words).filter(|_| error.kind() == MissingRequiredArgument);
+        let finding = guesses::instead_of(error, words).unwrap_or_else(|| diagnostic::usage(error));
+        return Err(finding.details(unused).into());
     }
     console.print(&error.render().ansi().to_string())?;
     Ok(Exit::Done)

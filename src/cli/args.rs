@@ -20,6 +20,8 @@ use clap::builder::styling::AnsiColor;
 use clap::{ArgAction, Args, ColorChoice, Parser, Subcommand, ValueEnum};
 use color_print::cstr;
 
+use crate::cli::default_file;
+
 pub(super) use apply::{Apply, ChangeIds, Lock};
 pub(super) use backup::{Backup, BackupCommand, Verify};
 pub(super) use doctor::{Doctor, DoctorFormat};
@@ -35,13 +37,12 @@ pub(super) use status::{Status, StatusFormat};
 /// What `etcdplan --help` prints. It fits a terminal of 80 by 24.
 const OVERVIEW: &str = cstr!(
     "\
-Terraform's plan and apply for the members of an etcd cluster. A topology file
-lists the members you want; etcdplan makes the changes one safe step at a time.
+Terraform's plan and apply for etcd clusters, one safe step at a time.
 
-<bold,green>Start here</>
-  <cyan>etcdplan adopt --endpoints URL > prod.yaml</>   save your cluster as a file
-  <cyan>etcdplan plan -f prod.yaml</>                   edit the file, then see the steps
-  <cyan>etcdplan apply -f prod.yaml</>                  confirm and perform the steps
+<bold,green>Start</>   <cyan>etcdplan adopt --from-host HOST -o etcdplan.yaml</>   write the file
+        <cyan>etcdplan plan</>, then <cyan>etcdplan apply</>                 after you edit it
+<bold,green>Jobs</>    upgrade: set <cyan>cluster.version</>     defragment: <cyan>apply --defragment all</>
+        restart: <cyan>apply --restart all</>     restore:    <cyan>recover --backup FILE</>
 
 <bold,green>Change</>  <cyan>plan</>      Show the steps that make the cluster match the topology file
         <cyan>apply</>     Perform a plan, one step at a time
@@ -73,7 +74,7 @@ const STYLES: Styles = Styles::styled()
 #[command(name = "etcdplan", version, override_help = OVERVIEW, styles = STYLES)]
 #[command(max_term_width = 100, disable_help_subcommand = true)]
 #[command(propagate_version = true, disable_version_flag = true)]
-#[command(mut_subcommands = short_help::shorten)]
+#[command(mut_subcommands = |command| short_help::shorten(default_file::with_argument(command)))]
 pub(super) struct Cli {
     /// Print only results and errors
     #[arg(short, long, global = true, hide_short_help = true)]

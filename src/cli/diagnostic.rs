@@ -75,6 +75,8 @@ pub(super) fn usage(error: &clap::Error) -> Finding {
         other => other,
     };
     let help = paragraphs.flat_map(str::lines).map(str::trim);
+    // A mistyped flag is not meant as a value.
+    let help = help.filter(|line| !line.starts_with("tip: to pass "));
     let help = help.map(|line| line.trim_start_matches("tip: ").trim_start_matches("Usage: "));
     let finding = Finding::error(code::USAGE, message).details(lines);
     help.fold(finding, Finding::help)

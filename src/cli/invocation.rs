@@ -10,6 +10,7 @@ use clap::{ArgMatches, Command};
 use crate::backend::journal;
 use crate::base::finding::{Finding, Severity};
 use crate::base::help::Check;
+use crate::cli::default_file;
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 
 pub(super) struct Invocation {
@@ -152,7 +153,7 @@ impl Invocation {
             }
             let is_given = parsed.ids().any(|present| present == id)
                 && parsed.value_source(id.as_str()) == Some(ValueSource::CommandLine);
-            if !is_given || !is_wanted(id.as_str()) {
+            if !is_given || id == default_file::ARGUMENT || !is_wanted(id.as_str()) {
                 continue;
             }
             let short = argument.get_short().map(|short| format!("-{short}"));

@@ -1,0 +1,99 @@
+//! The topology file of a command line without `-f`: its argument, `ETCDPLAN_FILE`, or `./etcdplan.yaml`.
+//!
+//! That file is added as `--file`, so the rest of the program and every printed command see only one form.
+
+use std::env;
+use std::ffi::OsString;
+use std::path::Path;
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Command, ValueHint, value_parser};
+
+use crate::base::finding::{Finding, code};
+
+/// The id of the argument.
+pub(super) const ARGUMENT: &str = "topology";
+
+/// With any of these, the operator may mean a different cluster than the default file does.
+const OTHER_TARGETS: [&str; 6] = ["file", "files", "plan", "yes", "endpoints", "from_host"];
+const ETCDCTL_TARGETS: [&str; 3] =
+    ["ETCDCTL_ENDPOINTS", "ETCDCTL_ENDPOINT", "ETCDCTL_DISCOVERY_SRV"];
+
+pub(super) fn with_argument(command: Command) -> Command {
+    let argument = Arg::new(ARGUMENT).value_name("FILE").value_parser(value_parser!(OsString));
+    let argument = argument
+        .value_hint(ValueHint::AnyPath)
+        .help_heading(None::<&str>)
+        .help("Same as `--file` [default: `$ETCDPLAN_FILE`, then `./etcdplan.yaml`]");
+    match command.get_name() {
+        "plan" | "status" => command.arg(argument.num_args(1..)),
+        "doctor" => command.arg(argument),
+        _ => command,
+    }
+}
+
+/// Adds `--file` to a command line. Returns the default file, if it is used.
+pub(super) fn add_to(
+    words: &mut Vec<OsString>,
+    parser: Command,
+) -> Result<Option<OsString>, Finding> {
+    let Ok(matches) = parser.ignore_errors(true).try_get_matches_from(&*words) else {
+        return Ok(None);
+    };
+    let Some((name, given)) = matches.subcommand() else { return Ok(None) };
+    let arguments = values(given, ARGUMENT);
+    // Never echo such an argument: it may be `root:secret` without `--user`.
+    let is_no_file =
+        |it: &OsString| it.as_encoded_bytes().contains(&b':') && !Path::new(it).exists();
+    if arguments.iter().any(|it| is_no_file(it) || !values(given, "file").is_empty()) {
+        return Err(Finding::error(code::USAGE, "unexpected argument").detail(
+            "the only argument is a topology file, in place of `-f`; a URL needs `--endpoints`, and a list of members needs commas",
+        ));
+    }
+    let default = (arguments.is_empty() && takes_default(name, given)).then(default).flatten();
+    let flags = arguments.into_iter().chain(default.clone());
+    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    words.splice(end..end, flags.map(|file| OsString::from_iter(["--file=".into(), file])));
+    Ok(default)
+}
+
+fn takes_default(command: &str, given: &ArgMatches) -> bool {
+    let takes_file = match command {
+        "plan" | "apply" | "validate" | "status" | "observe" | "recover" => true,
+        "doctor" => values(given, "backup").is_empty(),
+        "backup" => given.subcommand().is_none(),
+        _ => false,
+    };
+    takes_file
+        && OTHER_TARGETS.iter().all(|id| values(given, id).is_empty())
+        && ETCDCTL_TARGETS
+            .into_iter()
+            .chain(["ETCDPLAN_ENDPOINTS"])
+            .all(|name| variable(name).is_none())
+}
+
+fn default() -> Option<OsString> {
+    let local = Path::new("etcdplan.yaml");
+    variable("ETCDPLAN_FILE").or_else(|| local.symlink_metadata().is_ok().then(|| local.into()))
+}
+
+fn variable(name: &str) -> Option<OsString> {
+    env::var_os(name).filter(|value| !value.is_empty())
+}
+
+/// What was typed for an argument. An empty value counts: it may come from an unset variable in a script.
+fn values(given: &ArgMatches, id: &str) -> Vec<OsString> {
+    let raw = given.try_get_raw(id).ok().flatten();
+    let typed = raw.filter(|_| given.value_source(id) == Some(ValueSource::CommandLine));
+    typed.into_iter().flatten().map(OsString::from).collect()
+}
+
+/// Why a command that lacks its file has not used the default.
+pub(super) fn why_unused(words: &[OsString]) -> Option<&'static str> {
+    default().filter(|_| {
+        words.iter().all(|word| word != "-f" && !word.as_encoded_bytes().starts_with(b"--file"))
+    })?;
+    Some(
+        "the default file is not used with `--yes`, or if a flag or a variable names an endpoint or a host",
+    )
+}
