@@ -24,7 +24,7 @@ pub(crate) mod hooks;
 mod host_names;
 pub(crate) mod host_settings;
 mod install_hook;
-mod invalid_settings;
+pub(crate) mod invalid_settings;
 pub(crate) mod job;
 mod judge_steps;
 mod less_tls;

@@ -2,12 +2,13 @@
 
 use serde_json::json;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cli::Exit;
 use crate::cli::args::{Validate, ValidateFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
+use crate::plan::invalid_settings::conflicts_in;
 use crate::report::{Report, diagnostics, failure, github};
 use crate::topology::Contents;
 
@@ -22,10 +23,15 @@ pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding
     for read in &fleet.files {
         let file = Text::from(read.path.display());
         let (mut verdict, mut findings) = match &read.contents {
-            Ok(Contents::Cluster(wanted)) => ("valid", wanted.warnings.clone()),
+            Ok(Contents::Cluster(wanted)) => {
+                ("valid", [wanted.warnings.clone(), conflicts_in(&wanted.topology)].concat())
+            }
             Ok(Contents::Shared { warnings }) => ("valid as a shared file", warnings.clone()),
             Err(findings) => ("invalid", findings.clone()),
         };
+        if read.contents.is_ok() && findings.iter().any(|it| it.code == code::INVALID_VALUE) {
+            verdict = "well-formed, but `plan` will refuse to start etcd with these settings";
+        }
         if let Some(refusal) = duplicates.as_ref().and_then(|all| all.finding(read)) {
             verdict = "refused";
             findings.push(refusal);

@@ -1,12 +1,13 @@
 //! No member is started with a value of the file on which etcd exits, whatever the driver.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, code};
 use crate::config::{Conflict, Key, Mistake};
 use crate::evidence::hosts::variables;
 use crate::evidence::secret_values;
 use crate::plan::document::Document;
+use crate::topology::Topology;
 
 /// A conflict that a setting on the host may resolve is only a warning if the driver cannot see that setting, and no
 /// member that serves is stopped for a new value.
@@ -64,4 +65,18 @@ pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
         finding.detail(problem).help(remedy)
     };
     members.into_iter().map(finding).collect()
+}
+
+/// Warns of the settings in a file that contradict each other, whatever the hosts add to them.
+pub(crate) fn conflicts_in(topology: &Topology) -> Vec<Finding> {
+    let runs_locally = topology.driver.capabilities().runs_locally;
+    let conflicts = topology.members.iter().flat_map(|entry| {
+        let mut values = variables(entry);
+        values.retain(|_, value| value != secret_values::WITHHELD);
+        values.insert(Key::ADVERTISE_CLIENT_URLS, entry.client_urls.to_string());
+        Conflict::all(&values, topology.cluster.version)
+    });
+    let certain = conflicts.filter(|it| it.assumed.is_none() || runs_locally).map(|it| it.mistake);
+    let warning = |it: Mistake| Finding::warning(code::INVALID_VALUE, it.problem).help(it.remedy);
+    certain.collect::<BTreeSet<_>>().into_iter().map(warning).collect()
 }
