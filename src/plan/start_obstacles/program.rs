@@ -42,6 +42,7 @@ pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
         Some(images) if images.iter().any(|listed| is_same_image(listed, image)) => Vec::new(),
         Some(_) => start
             .refusal(format!("the image `{image}` is not there"))
+            .details(is_upgrade.then_some("an `install` hook in the file lets `apply` pull it"))
             .help(format!("pull it there first: `sudo {tool} pull {image}`"))
             .into(),
         None if is_upgrade => start
@@ -190,6 +191,7 @@ fn needs_install(start: &Start<'_>, problem: &str, version: Version) -> Finding 
         return refusal;
     }
     refusal
+        .detail("an `install` hook in the file lets `apply` install it, one host at a time")
         .help("dpkg and apt restart etcd at once, without any check: see `etcdplan explain E0512`")
 }
 
