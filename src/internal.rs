@@ -23,11 +23,11 @@ pub use crate::plan::purpose::Purpose;
 pub use crate::plan::request::{ChangeRequest, Request, Task, UpkeepRequest};
 pub use crate::report::doctor::{checkup_page, checkup_text};
 pub use crate::report::plan::of_plan as report_of_plan;
-pub use crate::rollout::comment::Comment;
 pub use crate::rollout::decision::{
     Cause, Need, Review, Seen, Shown, Target, Verdict, decide, own_verdicts,
 };
 pub use crate::rollout::footprint::Footprint;
+pub use crate::rollout::markers::Comment;
 pub use crate::rollout::stop::{Attempt, JobEnd, Stop, fixed_rollouts};
 pub use crate::topology::schema::file_schema;
 

@@ -128,7 +128,7 @@
 //! | | How long may etcd take, and other work? | `etcd/timeouts.rs`, `etcd/silence.rs`, `apply/session/deadline.rs` |
 //! | rollouts | What does a run do with each cluster? | `rollout/decision.rs`; `cli/apply/rollout.rs` carries it out |
 //! | | When has a rollout stopped, and what resumes it? | `rollout/stop.rs` |
-//! | | Where does a job find the reviews, and what does it write? | `cli/ci/`, `rollout/comment.rs` |
+//! | | Where does a job find the reviews, and what does it write? | `cli/ci/`, `rollout/markers.rs` |
 //! | recovery | What keeps a recovery from being planned? | `plan/recovery/blockers.rs` |
 //! | | Which survivor does it pick? | `plan/recovery/choose_survivor.rs` |
 //! | | What does `--restart` do without a quorum? | `plan/recovery/stopped_members.rs` |

@@ -10,7 +10,7 @@
 //! that was not written, is no special case. `docs/ci.md` has the six invariants, and `tests/fast/rollouts.rs` explores
 //! them. Nothing here does I/O.
 
-pub(crate) mod comment;
 pub(crate) mod decision;
 pub(crate) mod footprint;
+pub(crate) mod markers;
 pub(crate) mod stop;

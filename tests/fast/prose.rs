@@ -133,12 +133,12 @@ fn text_that_is_read_back_is_pinned() {
         ("cluster/overload", r#"HAS_LEADER: &str = "it has a leader";"#),
         // From comments.
         (
-            "rollout/comment/results",
+            "rollout/markers/results",
             r#""- Reviewed, but not done, and not among the files of this job: ""#,
         ),
-        ("rollout/comment/results", r#"": a newer commit has changed it""#),
-        ("rollout/comment/results", r#""**Stopped after**""#),
-        ("rollout/comment/results", r#""> [!WARNING]""#),
+        ("rollout/markers/results", r#"": a newer commit has changed it""#),
+        ("rollout/markers/results", r#""**Stopped after**""#),
+        ("rollout/markers/results", r#""> [!WARNING]""#),
         ("report/rollout", r#""Warning for {}: "#),
         ("cli/ci/merge/comments", r#""- Warning for {}""#),
     ] {

@@ -9,8 +9,8 @@ use crate::cli::ci::other_jobs::later_clusters;
 use crate::cli::ci::reviews::{Request, Reviews};
 use crate::cli::fleet::Fleet;
 use crate::report::rollout::{alert, span};
-use crate::rollout::comment::Comment;
 use crate::rollout::decision::{Cause, Review, Target, Verdict, own_verdicts};
+use crate::rollout::markers::Comment;
 use crate::rollout::stop::fixed_rollouts;
 
 /// How many clusters a comment lists.

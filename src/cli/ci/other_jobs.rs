@@ -8,8 +8,8 @@ use crate::base::finding::Finding;
 use crate::cli::ci::history;
 use crate::cli::ci::reviews::{Request, Reviews};
 use crate::cli::fleet::{Fleet, resolved};
-use crate::rollout::comment::Comment;
 use crate::rollout::decision::{Review, Target};
+use crate::rollout::markers::Comment;
 
 /// A cluster that a comment lists.
 struct Listed {

@@ -16,8 +16,8 @@ use crate::cli::fleet::{FileNames, Fleet};
 use crate::cli::plan::{self, OneFile};
 use crate::report::rollout::{alert, spans};
 use crate::report::{failure, markdown};
-use crate::rollout::comment::Comment;
 use crate::rollout::decision::Shown;
+use crate::rollout::markers::Comment;
 use crate::topology::is_yaml;
 
 const NOTICE: &str = "<!-- etcdplan:notice ";

@@ -9,8 +9,8 @@ use crate::base::finding::Finding;
 use crate::cli::ci::history::{self, Commit};
 use crate::cli::ci::job::{Job, Merge, Posted, Time};
 use crate::cli::fleet::{FleetFile, resolved};
-use crate::rollout::comment::Comment;
 use crate::rollout::decision::Review;
+use crate::rollout::markers::Comment;
 use crate::rollout::stop::Stop;
 
 /// How many commits without a comment are asked about for one cluster. One that is older than its pipeline has no comment in any.

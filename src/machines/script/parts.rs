@@ -283,7 +283,9 @@ impl Part {
 
     const fn text(self) -> &'static str {
         match self {
-            Self::MemberData => concat!(file!("common/member_data"), "\n", file!("common/labels")),
+            Self::MemberData => {
+                concat!(file!("common/member_data"), "\n", file!("common/selinux_labels"))
+            }
             Self::LockHost => file!("common/lock_host"),
             Self::Systemd => file!("common/systemd"),
             Self::CheckData => file!("start/check_data"),

@@ -64,7 +64,7 @@ impl Upload {
         let unreadable = |error: io::Error| cannot().detail(error);
         let mut file = tokio::fs::File::open(path).await.map_err(unreadable)?.take(*size);
         let script = concat!(
-            include_str!("../shell/common/labels.sh"),
+            include_str!("../shell/common/selinux_labels.sh"),
             include_str!("../shell/upload/receive_file.sh")
         );
         let script =

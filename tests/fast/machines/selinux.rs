@@ -5,7 +5,7 @@ use std::process::Command;
 use crate::machines::Folder;
 
 const FUNCTIONS: &str = concat!(
-    include_str!("../../../src/machines/shell/common/labels.sh"),
+    include_str!("../../../src/machines/shell/common/selinux_labels.sh"),
     include_str!("../../../src/machines/shell/common/systemd.sh"),
     include_str!("../../../src/machines/shell/discover/selinux.sh"),
 );

@@ -11,8 +11,8 @@ use crate::cli::ci::other_jobs::waiting_files;
 use crate::cli::ci::reviews::{Request, position_of};
 use crate::cli::fleet::resolved;
 use crate::report::rollout::{Row, alert, list, span};
-use crate::rollout::comment::{Comment, State, Update};
 use crate::rollout::decision::Verdict;
+use crate::rollout::markers::{Comment, State, Update};
 use crate::rollout::stop::{Attempt, Stop};
 
 /// A cluster for which a pull request has an open review.

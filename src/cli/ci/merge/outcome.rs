@@ -9,8 +9,8 @@ use crate::cli::args::Format;
 use crate::cli::ci::merge::Run;
 use crate::cli::ci::other_jobs::waiting_files;
 use crate::report::rollout::{Row, alert, list, span, spans, warnings};
-use crate::rollout::comment::OUTSIDE;
 use crate::rollout::decision::{Cause, Need, Review, Verdict};
+use crate::rollout::markers::OUTSIDE;
 use crate::rollout::stop::JobEnd;
 
 /// What has ended a job, if no cluster has.

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::rollout::comment::{Comment, RESULT, joined, list, word};
+use crate::rollout::markers::{Comment, RESULT, joined, list, word};
 use crate::rollout::stop::Stop;
 
 /// The beginning of the line that names the clusters which are left to other jobs. Later jobs look for it.
