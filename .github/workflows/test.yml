@@ -34,7 +34,7 @@ jobs:
           apt-get update
       - run: .ci/run
       - run: tests/archive
-      - run: tests/released/semver f22ab59 eb94a4a 08b7438 6e237da e5c277f0 2985948c
+      - run: tests/released/semver
 
   oldest-rust:
     runs-on: ubuntu-24.04

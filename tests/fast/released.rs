@@ -61,9 +61,7 @@ fn unfinished_applies_are_continued() {
         ("move", "move.yaml"),
     ];
     let of = |release| requests.map(|request| (release, request));
-    for (release, (name, request)) in
-        ["eb94a4a", "08b7438", "6e237da", "e5c277f0", "2985948c"].map(of).concat()
-    {
+    for (release, (name, request)) in support::releases_since("eb94a4a").flat_map(of) {
         let release = Path::new("tests/released").join(release);
         let file = |folder| release.join(format!("{folder}/unfinished-{name}.json"));
         let command =
@@ -97,8 +95,9 @@ fn what_08b7438_left_of_a_downgrade_and_of_its_hooks_is_finished() {
 }
 
 /// The releases with change ids, reboots, `extends` and the record of settings.
-const WITH_CHANGE_IDS: [Release; 3] =
-    [Release("6e237da"), Release("e5c277f0"), Release("2985948c")];
+fn with_change_ids() -> impl Iterator<Item = Release> {
+    support::releases_since("6e237da").map(Release)
+}
 
 /// The plans of 6e237da that change or remove a recorded value, other than a secret's. Their ids lack the old value.
 const CHANGE_A_RECORDED_VALUE: [&str; 2] = ["settings-changed", "settings-removed"];
@@ -132,7 +131,7 @@ impl Release {
 /// An open pull request holds the id of its review.
 #[test]
 fn change_ids_stay() {
-    for release in WITH_CHANGE_IDS {
+    for release in with_change_ids() {
         for (name, arguments) in release.requests() {
             if release.0 != "6e237da" || !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
                 let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
@@ -157,7 +156,8 @@ fn a_change_of_a_recorded_value_has_a_new_id() {
 #[test]
 fn a_plan_that_has_lost_its_change_id_is_intact() {
     let copy = tempfile::NamedTempFile::new().unwrap();
-    let has_ids = |file: &&PathBuf| WITH_CHANGE_IDS.iter().any(|it| file.starts_with(it.folder()));
+    let has_ids =
+        |file: &&PathBuf| with_change_ids().iter().any(|it| file.starts_with(it.folder()));
     for file in samples("plans").iter().filter(has_ids) {
         let mut plan = json(file);
         let id = plan.as_object_mut().unwrap().remove("changeID");
@@ -170,7 +170,7 @@ fn a_plan_that_has_lost_its_change_id_is_intact() {
 
 #[test]
 fn shared_files_are_merged_as_they_were() {
-    for release in WITH_CHANGE_IDS {
+    for release in with_change_ids() {
         let today = release.plan_today(&release.requests()["extends"]);
         assert_eq!(today["topology"], release.saved_plan("extends")["topology"]);
         let inherited = serde_json::json!({ "ETCD_LOG_LEVEL": "warn", "ETCD_MAX_WALS": "7" });
@@ -190,7 +190,7 @@ fn unfinished_reboots_and_changes_of_settings_are_continued() {
         ("settings-changed", "unfinished-settings", "settings-changed.yaml"),
         ("settings-changed", "killed-settings", "settings-changed.yaml"),
     ];
-    for release in WITH_CHANGE_IDS {
+    for release in with_change_ids() {
         for (begun, recording, request) in runs {
             let rest = release
                 .plan_today(&format!("--live recordings/{recording}.json -f topologies/{request}"));

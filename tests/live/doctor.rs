@@ -133,7 +133,7 @@ async fn every_released_field_is_there() {
     fill(&mut connect(&servers.client_url(1)).await.unwrap()).await;
     // etcd records the round trips to its peers every 30 s.
     let today = fields(&doctor(&servers, "--window 35s"), "");
-    for release in ["08b7438", "6e237da", "e5c277f0", "2985948c"] {
+    for release in support::releases_since("08b7438") {
         let file = fs::read(format!("tests/released/{release}/doctor.json")).unwrap();
         let released = serde_json::from_slice(&file).unwrap();
         assert_eq!(&fields(&released, "") - &today, BTreeSet::new());

@@ -118,7 +118,7 @@ fn frozen_keys_are_read() {
 #[ignore = "long"]
 fn frozen_records_of_settings_reboots_and_change_ids_are_read() {
     let desk = sandbox(Network::of_the_samples());
-    for release in ["6e237da", "e5c277f0", "2985948c"] {
+    for release in support::releases_since("6e237da") {
         let release = PathBuf::from("tests/released").join(release);
         let file = release.join("topologies/settings-changed.yaml");
         fs::copy(file, desk.folder.path().join("next.yaml")).unwrap();

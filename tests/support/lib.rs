@@ -29,3 +29,10 @@ pub use program::Program;
 pub use relay::{Fault, Relay, Request};
 pub use servers::{PASSWORD, Servers};
 pub use skips::report_skipped;
+
+/// This release, and all later ones.
+pub fn releases_since(first: &str) -> impl Iterator<Item = &'static str> {
+    let all = include_str!("../released/list").lines();
+    let position = all.clone().position(|release| release == first).unwrap();
+    all.skip(position)
+}
