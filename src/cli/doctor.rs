@@ -34,7 +34,7 @@ use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>> {
     let mut checkup = match &args.backup {
         Some(path) => {
-            of_backup(path, console).map_err(|why| Finding { severity: Severity::Error, ..why })?
+            of_backup(path).map_err(|why| Finding { severity: Severity::Error, ..why })?
         }
         None => block_on(Box::pin(of_cluster(args, console)))?,
     };
@@ -169,7 +169,7 @@ async fn measure(
     } else if is_outage && args.format == DoctorFormat::Text && !args.verbose {
         Err("a member is down, and a snapshot would load the others".into())
     } else {
-        read_keys(cluster, &live, console).await
+        read_keys(cluster, &live).await
     };
     match keys {
         Ok(keys) => seen.set_keyspace(keys),
@@ -221,16 +221,11 @@ async fn observe(
 }
 
 /// Reads a snapshot into a file without a name, and counts its keys. The error says why that was not possible.
-async fn read_keys(
-    cluster: &Cluster,
-    live: &Observation,
-    console: Console,
-) -> Result<Keyspace, Text> {
+async fn read_keys(cluster: &Cluster, live: &Observation) -> Result<Keyspace, Text> {
     let (member, endpoint) = backup_source(live).map_err(|_| "no voter answers")?;
     let size = member.db_size.ok_or("the size of the database is not known")?;
     let mut copy = File::from_std(unlinked_file(size).map_err(|why| in_one_line(&why))?);
-    let reading =
-        progress(format!("Reading a snapshot of {}", Text::from(member).as_str()), size, console);
+    let reading = progress(format!("Reading a snapshot of {}", Text::from(member).as_str()), size);
     let received = tokio::select! {
         biased;
         received = cluster.receive(endpoint, &mut copy, reading) => received,
@@ -239,10 +234,8 @@ async fn read_keys(
         }
     };
     received.map_err(|error| with_needed_role(&error.to_string()))?;
-    let keys = read_keyspace(
-        &copy.into_std().await,
-        progress("Counting its keys".to_owned(), size, console),
-    );
+    let keys =
+        read_keyspace(&copy.into_std().await, progress("Counting its keys".to_owned(), size));
     let keys = keys.map_err(|error| format!("the snapshot of {member} cannot be read: {error}"))?;
     Ok(Keyspace { source: member.into(), ..keys })
 }
@@ -263,11 +256,11 @@ fn name_unchecked(status: &Status, seen: &mut Examination) {
     }
 }
 
-fn of_backup(path: &Path, console: Console) -> Result<Checkup, Finding> {
+fn of_backup(path: &Path) -> Result<Checkup, Finding> {
     let (file, name) = (UnpackedBackup::open(path)?, path.display().to_string());
     file.read()?;
     let contents = contents(file.path())?;
-    let counting = progress("Counting the keys".to_owned(), contents.facts.size, console);
+    let counting = progress("Counting the keys".to_owned(), contents.facts.size);
     let keys =
         Keyspace { source: (&name).into(), ..file.scan(|file| read_keyspace(file, counting))? };
     let mut seen = Examination::default();
@@ -277,7 +270,7 @@ fn of_backup(path: &Path, console: Console) -> Result<Checkup, Finding> {
 }
 
 /// Returns a function that takes the bytes done so far, and draws a bar for each new percent.
-fn progress(work: String, Size(all): Size, console: Console) -> impl FnMut(u64) {
+fn progress(work: String, Size(all): Size) -> impl FnMut(u64) {
     let mut shown = None;
     move |done| {
         let percent = (done.saturating_mul(100) / all.max(1)).min(100);

@@ -156,8 +156,7 @@ fn a_change_of_a_recorded_value_has_a_new_id() {
 #[test]
 fn a_plan_that_has_lost_its_change_id_is_intact() {
     let copy = tempfile::NamedTempFile::new().unwrap();
-    let has_ids =
-        |file: &&PathBuf| with_change_ids().iter().any(|it| file.starts_with(it.folder()));
+    let has_ids = |file: &&PathBuf| with_change_ids().any(|it| file.starts_with(it.folder()));
     for file in samples("plans").iter().filter(has_ids) {
         let mut plan = json(file);
         let id = plan.as_object_mut().unwrap().remove("changeID");

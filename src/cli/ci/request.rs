@@ -57,7 +57,7 @@ pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit
         let forecast =
             fleet.as_ref().ok().map(|it| Forecast::new(number, &planned.stages, it, job));
         let forecast = forecast.transpose()?.unwrap_or_default();
-        comment_on(number, &mut planned, &forecast, args, job, console)?
+        comment_on(number, &mut planned, &forecast, args, job)?
     };
     if planned.exit != Exit::Done {
         job.annotate("error", "A cluster has no plan that can be applied. The comment says why.");
@@ -134,7 +134,6 @@ fn comment_on(
     forecast: &Forecast,
     args: &args::Plan,
     job: &Job,
-    console: Console,
 ) -> Result<Option<(String, Exit)>, Finding> {
     let notes = [forecast.note(), deleted(planned, args, job)?];
     let mut posted = job.comments(number)?;

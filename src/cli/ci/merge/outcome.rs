@@ -8,6 +8,7 @@ use crate::cli::apply::several;
 use crate::cli::args::Format;
 use crate::cli::ci::merge::Run;
 use crate::cli::ci::other_jobs::waiting_files;
+use crate::cli::console::Console;
 use crate::report::rollout::{Row, alert, list, span, spans, warnings};
 use crate::rollout::decision::{Cause, Need, Review, Verdict};
 use crate::rollout::markers::OUTSIDE;
