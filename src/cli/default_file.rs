@@ -14,6 +14,8 @@ use crate::base::finding::{Finding, code};
 /// The id of the argument.
 pub(super) const ARGUMENT: &str = "topology";
 
+const ABOUT: &str = "Same as -f [default: $ETCDPLAN_FILE, then ./etcdplan.yaml]";
+
 /// With any of these, the operator may mean a different cluster than the default file does.
 const OTHER_TARGETS: [&str; 6] = ["file", "files", "plan", "yes", "endpoints", "from_host"];
 const ETCDCTL_TARGETS: [&str; 3] =
@@ -21,12 +23,12 @@ const ETCDCTL_TARGETS: [&str; 3] =
 
 pub(super) fn with_argument(command: Command) -> Command {
     let argument = Arg::new(ARGUMENT).value_name("FILE").value_parser(value_parser!(OsString));
-    let argument = argument
-        .value_hint(ValueHint::AnyPath)
-        .help_heading(None::<&str>)
-        .help("Same as `--file` [default: `$ETCDPLAN_FILE`, then `./etcdplan.yaml`]");
+    let argument = argument.value_hint(ValueHint::AnyPath).help_heading(None::<&str>).help(ABOUT);
     match command.get_name() {
-        "plan" | "status" => command.arg(argument.num_args(1..)),
+        "plan" => {
+            command.arg(argument.num_args(1..)).override_usage("etcdplan plan [OPTIONS] [FILE]...")
+        }
+        "status" => command.arg(argument.num_args(1..)),
         "doctor" => command.arg(argument),
         _ => command,
     }

@@ -58,7 +58,7 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 impl Alternative {
     pub(super) fn footnote(self) -> Option<&'static str> {
         (self == Self::MoveLeader)
-            .then_some("If the leader changes, leadership is moved before that member stops.")
+            .then_some("If a member leads when its turn comes, `apply` first moves leadership.")
     }
 
     pub(super) const fn short(self) -> &'static str {

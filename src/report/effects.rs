@@ -90,7 +90,7 @@ impl<'p> Effects<'p> {
         effects.extend(self.argument(step));
         effects.extend(settings.map(|words| Effect::new("applies the same settings", words)));
         if settings::drops_others(plan, step) {
-            let footnote = Some("Each member starts with only the settings in the file.");
+            let footnote = Some("Each start drops any setting that the file lacks.");
             let words = "drops any setting that the file lacks";
             effects.push(Effect { footnote, ..Effect::new("drops other settings", words) });
         }
@@ -127,9 +127,9 @@ impl<'p> Effects<'p> {
             Preparation::CopyAhead { .. } => {
                 Effect::new("serves during that copy", "the member still serves during that copy")
             }
-            Preparation::ForceSnapshots { .. } => snapshot(
-                "first makes the members write a raft snapshot, with entries that change no key",
-            ),
+            Preparation::ForceSnapshots { .. } => {
+                snapshot("first makes the members write a raft snapshot")
+            }
             Preparation::ShortenLog { .. } => snapshot(
                 "first makes the voters write a raft snapshot, so that the history does not fill a new member",
             ),

@@ -42,7 +42,10 @@ pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Repor
         subject: subject(&plan.topology.cluster.name, &problems),
         facts: facts.into_iter().chain(change).chain(state).collect(),
         headline: headline_with_loss(plan),
-        notes: notes.chain(routine::notes(plan)).chain(outage(plan).map(Text::from)).collect(),
+        notes: notes
+            .chain(routine::notes(plan, depth))
+            .chain(outage(plan).map(Text::from))
+            .collect(),
         findings,
         sections: sections.flatten().collect(),
     }

@@ -4,6 +4,7 @@ use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::plan::document::Document;
 use crate::plan::preflight::installers::is_about_departing_api_server;
+use crate::report::Depth;
 
 /// The findings that the summary, the steps and the diff do not already show, each fact once.
 pub(super) fn findings(plan: &Document) -> Vec<Finding> {
@@ -29,11 +30,20 @@ pub(super) fn findings(plan: &Document) -> Vec<Finding> {
     shown
 }
 
-/// What the summary says in place of a warning.
-pub(super) fn notes(plan: &Document) -> impl Iterator<Item = Text> {
-    let pauses =
-        plan.findings.iter().filter(|it| plan.applyable && it.code == code::API_SERVER_PAUSES);
-    pauses.map(|finding| format!("In Kubernetes, {}.", finding.message.as_str()).into())
+/// What the summary says in place of a warning. With `-v`, that is every routine finding in full.
+pub(super) fn notes(plan: &Document, depth: Depth) -> impl Iterator<Item = Text> {
+    let routine = plan.findings.iter().filter(|it| plan.applyable && is_routine(it, plan));
+    routine.filter_map(move |Finding { code, message, details, .. }| {
+        let all: Vec<_> = [message].into_iter().chain(details).map(Text::as_str).collect();
+        let note = match depth {
+            Depth::Verbose => format!("Note: {}  [{code}]", all.join("; ")),
+            Depth::Normal if code == code::API_SERVER_PAUSES => {
+                format!("In Kubernetes, {}.", message.as_str())
+            }
+            Depth::Normal => return None,
+        };
+        Some(note.into())
+    })
 }
 
 pub(super) fn is_degraded(plan: &Document) -> bool {

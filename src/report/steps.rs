@@ -33,7 +33,7 @@ pub(super) fn steps(plan: &Document, reader: Reader, depth: Depth) -> Option<Sec
         rows.push(Row { reasons: reasons(plan, step), ..row });
         rows.extend(effects.lines(step).into_iter().map(remark));
     }
-    if last.after != last.lowest {
+    if last.after != last.lowest || !effects.footnotes.is_empty() {
         rows.push(moment("afterwards").at(last.after));
     }
     rows.extend(effects.footnotes.into_iter().map(|words| remark(words.into())));

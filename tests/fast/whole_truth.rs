@@ -89,7 +89,7 @@ fn a_variable_that_the_older_etcd_ignores_is_told_without_ssh() {
 
 #[test]
 fn alternatives_to_steps_are_announced_only_where_they_can_occur() {
-    let all = ["first moves leadership", "on its old host", "only renames the data"];
+    let all = ["first moves leadership", "on its old host", "keeps the old data if"];
     for (live, wanted, expected) in [
         (THREE, "m1 m2 m3 m4", [false, false, false]),
         (THREE, "m1 m2 m3 --restart m3", [true, false, false]),
@@ -154,7 +154,7 @@ fn the_change_comes_first_and_the_risk_is_said_once() {
     inputs.topology.cluster.version = "3.6.5".parse().ok();
     let [text, markdown, html, ..] = shown(&inputs);
     for output in [text, markdown, html] {
-        let order = ["+ etcd 3.6.5", "Members", "W0301", "W0304", "4 steps"];
+        let order = ["+ etcd 3.6.5", "Members", "W0304", "4 steps"];
         assert!(order.map(|words| output.find(words).unwrap()).is_sorted(), "{output}");
         assert_eq!(output.matches("failure stops the cluster").count(), 1, "{output}");
     }
