@@ -189,7 +189,9 @@ async fn measure(
     status.discount(&traces);
     let Some((mut verdict, examined)) = on_hosts else {
         let mut checkup = Checkup::of_cluster(name, &status, seen, &[]);
-        hosts::with_file_for_advice(topology, &live, |file| checkup.check_advice(file, &status));
+        hosts::with_file_for_advice(wanted, &live, |file, request| {
+            checkup.check_advice(file, request, &status)
+        });
         checkup.add_unfinished(&traces);
         return Ok(checkup);
     };
@@ -202,7 +204,7 @@ async fn measure(
     status.explain(&verdict, Severity::Error);
     let checkup = Checkup::of_cluster(name, &status, seen, &verdict.explained);
     let mut checkup = checkup.with_hosts(examined.evidence, verdict);
-    checkup.check_advice(&examined.topology, &status);
+    checkup.check_advice(&examined.topology, &examined.request, &status);
     checkup.add_unfinished(&traces);
     Ok(checkup)
 }

@@ -15,6 +15,7 @@ use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{Site, Sites, StoredCluster};
 use crate::evidence::recording::Evidence;
 use crate::machines::{Machines, Route};
+use crate::plan::request::{Request, Task};
 use crate::report::adopt::{self, Reached};
 use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
 
@@ -35,6 +36,7 @@ pub(super) struct HostSource<'a> {
 pub(super) struct ExaminedHosts {
     pub evidence: HostEvidence,
     pub topology: Topology,
+    pub request: Request,
     has_file: bool,
 }
 
@@ -42,6 +44,7 @@ impl ExaminedHosts {
     pub(super) fn verdict(&self, evidence: &Evidence) -> HostVerdict {
         self.evidence.verdict(PlanInput {
             topology: &self.topology,
+            request: &self.request,
             exists: self.has_file,
             evidence,
         })
@@ -64,6 +67,7 @@ impl HostSource<'_> {
             return Ok(ExaminedHosts {
                 evidence,
                 topology: wanted.topology.clone(),
+                request: request_for_advice(wanted),
                 has_file: true,
             });
         }
@@ -83,7 +87,12 @@ impl HostSource<'_> {
             let entry = topology.as_ref().and_then(|it| entry_of(site, &probed, &known, it));
             site.entry = entry.or(site.entry.take());
         }
-        Ok(ExaminedHosts { evidence, topology: topology.unwrap_or(probed), has_file: false })
+        Ok(ExaminedHosts {
+            evidence,
+            topology: topology.unwrap_or(probed),
+            request: Request::default(),
+            has_file: false,
+        })
     }
 
     pub(super) async fn facts(self, live: &Observation) -> Result<Sites, Finding> {
@@ -144,15 +153,20 @@ fn adopted(known: &Observation, route: &Route, reached: Option<Reached<'_>>) -> 
 
 /// Advice is planned with the operator's file, or else with the one that its first step will have written.
 pub(super) fn with_file_for_advice(
-    file: Option<&Topology>,
+    file: Option<&Wanted>,
     live: &Observation,
-    check: impl FnOnce(&Topology),
+    check: impl FnOnce(&Topology, &Request),
 ) {
     let reached = Reached { ssh: &Ssh::default(), hosts: &Sites::default() };
     let drafted = file.is_none().then(|| adopted(live, &Route::default(), Some(reached))).flatten();
-    if let Some(topology) = file.or(drafted.as_ref().map(|wanted| &wanted.topology)) {
-        check(topology);
+    if let Some(wanted) = file.or(drafted.as_ref()) {
+        check(&wanted.topology, &request_for_advice(wanted));
     }
+}
+
+/// No settings are compared for a hint, because their record is not at hand.
+fn request_for_advice(wanted: &Wanted) -> Request {
+    Request { refreshes: false, syncs_settings: false, ..wanted.request(Task::default()) }
 }
 
 /// What the `adopted` file calls the member of a site that was probed by another file.

@@ -318,14 +318,20 @@ pub(super) fn fail(
     format: Format,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let report = failure(&file.display().to_string(), findings);
+    let mut report = failure(&file.display().to_string(), findings);
+    console.invocation.fit(&mut report.findings);
+    report.complete_commands(&if format == Format::Text {
+        console.invocation.connection_flags()
+    } else {
+        Vec::new()
+    });
     console.print(&match format {
         Format::Markdown => markdown(&report),
         Format::Html => html(&report),
         Format::Github => github(&report),
         _ => String::new(),
     })?;
-    Ok(console.fail(findings))
+    Ok(console.fail(&report.findings))
 }
 
 pub(super) fn print(

@@ -12,6 +12,7 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::json;
 use crate::cli::args::{self, StatusFormat};
 use crate::cli::console::Console;
+use crate::cli::file::Wanted;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, block_on, hosts, unfinished, until_interrupted};
@@ -24,7 +25,6 @@ use crate::gather::status::examine;
 use crate::report::{
     self, Depth, FileStatus, HostStatus, OUTPUT_VERSION, Status, diagnostics, text,
 };
-use crate::topology::Topology;
 
 pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
     if args.watch.is_some() && args.format == StatusFormat::Prometheus {
@@ -47,7 +47,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         let source = HostSource { login, wanted, route, endpoints, skips_unlisted: true, console };
         let cluster = cluster.as_ref().map_err(Clone::clone);
         if let Some(interval) = args.watch {
-            let watching = watch(cluster?, topology, interval.0, args.format, console);
+            let watching = watch(cluster?, wanted, interval.0, args.format, console);
             return until_interrupted(watching).await.or_else(|findings| {
                 let is_ended = Exit::after(&findings) == Exit::Interrupted;
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
@@ -91,11 +91,11 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             status.explain(&verdict, Severity::Warning);
             let own = status.findings.iter_mut().chain(&mut status.warnings);
             sites.adapt_help(own.chain(&mut verdict.risks));
-            status.check_advice(&examined.topology, Some((sites, &mut verdict)));
+            status.check_advice(&examined.topology, &examined.request, Some((sites, &mut verdict)));
             status.add_unfinished(&traces);
             warn_of_hosts(&status.hosts, verdict.risks, console);
         } else {
-            status = with_checked_advice(status, topology);
+            status = with_checked_advice(status, wanted);
             status.add_unfinished(&find(Sites::default()).await);
         }
         console.report(status.data.warning().as_slice());
@@ -155,7 +155,7 @@ async fn examine_file(file: &FleetFile, args: &args::Status, console: Console) -
         if args.format == StatusFormat::Prometheus {
             alarms = cluster.alarms(&status.live).await;
         }
-        Ok(with_checked_advice(status, Some(&wanted.topology)))
+        Ok(with_checked_advice(status, Some(wanted)))
     };
     let status = examining.await;
     let name = file.wanted().ok().map(|wanted| wanted.topology.cluster.name.clone());
@@ -176,10 +176,12 @@ fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
     }
 }
 
-fn with_checked_advice(mut status: Status, file: Option<&Topology>) -> Status {
+fn with_checked_advice(mut status: Status, file: Option<&Wanted>) -> Status {
     if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
         let live = &status.live.clone();
-        hosts::with_file_for_advice(file, live, |file| status.check_advice(file, None));
+        hosts::with_file_for_advice(file, live, |file, request| {
+            status.check_advice(file, request, None)
+        });
     }
     status
 }
@@ -248,17 +250,18 @@ fn print_only_hosts(
 /// Prints a line of JSON for each observation, or the text whenever it changes. A failed observation is printed too.
 async fn watch(
     cluster: &Cluster,
-    topology: Option<&Topology>,
+    wanted: Option<&Wanted>,
     interval: Duration,
     format: StatusFormat,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
+    let topology = wanted.map(|wanted| &wanted.topology);
     let is_screen = console.can_redraw && io::stdout().is_terminal();
     let mut last = String::new();
     while Console::has_reader() {
         let mut status = examine(cluster, topology, false)
             .await
-            .map(|it| with_checked_advice(it, topology))
+            .map(|it| with_checked_advice(it, wanted))
             .map_err(|why| unfinished::explain(why, topology));
         if let Ok(status) = &mut status {
             let live = status.live.clone();

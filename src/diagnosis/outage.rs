@@ -22,6 +22,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::hosts::{HostReport, Owner, RunState, Seen, Site, Sites};
 use crate::evidence::recording::Evidence;
 use crate::plan::job::Job;
+use crate::plan::request::Request;
 use crate::plan::start_obstacles::Cause;
 use crate::topology::{MemberSpec, Topology};
 
@@ -55,6 +56,7 @@ pub(crate) struct HostVerdict {
 #[derive(Clone, Copy)]
 pub(crate) struct PlanInput<'a> {
     pub topology: &'a Topology,
+    pub request: &'a Request,
     /// If not, the topology is what `adopt` would write, and may have entries for further hosts that were read.
     pub exists: bool,
     /// What else the members that answer have shown.
@@ -155,7 +157,12 @@ impl HostEvidence {
 
 /// The problems that `doctor --hosts` finds on the hosts, for the tests.
 pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Finding> {
-    let file = PlanInput { topology, exists: true, evidence: &Evidence::default() };
+    let file = PlanInput {
+        topology,
+        request: &Request::default(),
+        exists: true,
+        evidence: &Evidence::default(),
+    };
     let HostVerdict { incidents, risks, .. } = evidence.verdict(file);
     let certain = risks.into_iter().filter(super::needs_action);
     let mut all: Vec<_> =

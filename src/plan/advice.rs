@@ -34,8 +34,10 @@ const DEPTH: usize = 2;
 pub(crate) struct Advisor<'a> {
     pub topology: &'a Topology,
     pub seen: &'a Recording,
-    /// The refused request that the helps belong to. A help with flags alone adds them to it.
-    pub refused: Option<&'a Request>,
+    /// The hooks and the policy of the file.
+    pub request: &'a Request,
+    /// Whether the hints belong to a refusal of that request. A hint with flags alone adds them to it.
+    pub is_refused: bool,
 }
 
 /// [`make`], for a plan whose findings a person reads.
@@ -45,7 +47,8 @@ pub fn make_with_advice(topology: &Topology, seen: &Recording, request: &Request
         return plan;
     }
     let mut draft = Draft::of(plan);
-    Advisor { topology, seen, refused: Some(request) }.check(&mut draft.plan.findings, is_refusal);
+    Advisor { topology, seen, request, is_refused: true }
+        .check(&mut draft.plan.findings, is_refusal);
     draft.seal()
 }
 
@@ -56,13 +59,17 @@ impl Document {
         if self.new_cluster().is_some() || self.purpose() == Purpose::Destroy {
             return;
         }
-        let request = Request {
-            allow_outage: self.limits.allow_outage,
-            allows_restart_outage: self.requires.restart_outage,
-            ..Request::default()
-        };
+        let request =
+            Request { allow_outage: self.limits.allow_outage, ..Request::with_policy_of(self) };
         let (topology, seen) = (&self.topology, &live.clone().into());
-        Advisor { topology, seen, refused: Some(&request) }.check(findings, is_refusal);
+        Advisor { topology, seen, request: &request, is_refused: true }.check(findings, is_refusal);
+    }
+}
+
+impl Request {
+    pub(crate) fn with_policy_of(plan: &Document) -> Self {
+        let (hooks, allows_restart_outage) = (plan.hooks().clone(), plan.requires.restart_outage);
+        Self { allows_restart_outage, hooks, ..Self::default() }
     }
 }
 
@@ -79,9 +86,7 @@ impl Advisor<'_> {
 
     /// Adds a help, or else what stands in its way. The obstacles that are `settled` have been dealt with before it.
     pub(crate) fn offer(self, finding: &mut Finding, hint: Hint, settled: &[Text]) {
-        let (Self { topology, seen, .. }, request) = (self, Request::default());
-        Advisor { topology, seen, refused: Some(&request) }
-            .add_checked(finding, hint, settled, DEPTH);
+        Self { is_refused: true, ..self }.add_checked(finding, hint, settled, DEPTH);
     }
 
     /// Why a command is refused. Empty: it is accepted, or cannot be planned from the evidence at hand.
@@ -92,7 +97,7 @@ impl Advisor<'_> {
 
     fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Text], depth: usize) {
         let is_addition = hint.command().is_some_and(|command| command.verb.is_none());
-        let hint = hint.fitted(|flags| self.refused.is_some_and(|it| offer::accepts(it, flags)));
+        let hint = hint.fitted(|flags| self.is_refused && offer::accepts(self.request, flags));
         let Some(command) = hint.command().filter(|_| hint.check == Check::Pending) else {
             return add_once(&mut finding.help, hint);
         };
@@ -111,7 +116,7 @@ impl Advisor<'_> {
         }
         if new.is_empty() {
             // Several refusals of one plan are mended together. Anywhere else, the known obstacle has its own help.
-            if known.is_empty() || self.refused.is_some() {
+            if known.is_empty() || self.is_refused {
                 for effect in surprises(&plan, command, &offer) {
                     add_once(&mut finding.details, effect);
                 }

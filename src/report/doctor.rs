@@ -20,6 +20,7 @@ use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::Advisor;
+use crate::plan::request::Request;
 use crate::report::aligned::bare;
 use crate::report::status::{by_cause, check_advice};
 use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
@@ -170,12 +171,16 @@ impl Checkup {
     }
 
     /// Plans each command that the helps offer.
-    pub(crate) fn check_advice(&mut self, topology: &Topology, status: &Status) {
+    pub(crate) fn check_advice(&mut self, topology: &Topology, request: &Request, status: &Status) {
         let hosts = self.hosts.as_ref().map(HostEvidence::sites);
         let evidence = Evidence { hosts, ..status.evidence() };
         let seen = &Recording { live: status.live.clone(), evidence };
         for findings in [&mut self.findings, &mut self.warnings] {
-            check_advice(findings, Advisor { topology, seen, refused: None }, &self.causes);
+            check_advice(
+                findings,
+                Advisor { topology, seen, request, is_refused: false },
+                &self.causes,
+            );
         }
     }
 

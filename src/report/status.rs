@@ -20,6 +20,7 @@ use crate::evidence::hosts::Sites;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::Advisor;
+use crate::plan::request::Request;
 use crate::report::members::state;
 use crate::report::{Cell, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
@@ -135,6 +136,7 @@ impl Status {
     pub(crate) fn check_advice(
         &mut self,
         topology: &Topology,
+        request: &Request,
         hosts: Option<(Sites, &mut HostVerdict)>,
     ) {
         let (hosts, verdict) = hosts.unzip();
@@ -144,7 +146,7 @@ impl Status {
         for findings in [&mut self.findings, &mut self.warnings].into_iter().chain(risks) {
             check_advice(
                 findings,
-                Advisor { topology, seen, refused: None },
+                Advisor { topology, seen, request, is_refused: false },
                 incidents.unwrap_or_default(),
             );
         }

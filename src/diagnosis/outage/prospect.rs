@@ -15,12 +15,14 @@ use crate::evidence::hosts::{DataState, HostFacts, Seen, Site, Sites, Unpublishe
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::{Advisor, assumed_remains};
 use crate::plan::diff::pair::fits;
+use crate::plan::request::Request;
 use crate::plan::start_obstacles::{Cause, has_urls};
 use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology, errors_in};
 
 #[derive(Clone)]
 pub(super) struct Prospect {
     topology: Topology,
+    request: Request,
     pub live: Observation,
     hosts: Sites,
     evidence: Evidence,
@@ -52,6 +54,7 @@ impl Prospect {
         };
         let mut prospect = Self {
             topology,
+            request: outage.file.request.clone(),
             live: Observation { members: outage.members.clone(), ..live },
             hosts: Sites(outage.places.iter().map(site).collect()),
             // All other evidence is about the members that answer.
@@ -210,7 +213,8 @@ impl Prospect {
         question(Advisor {
             topology,
             seen: &Recording { live: live.clone(), evidence },
-            refused: None,
+            request: &self.request,
+            is_refused: false,
         })
     }
 

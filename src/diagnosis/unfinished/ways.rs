@@ -10,6 +10,7 @@ use crate::evidence::hosts::Site;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::Advisor;
 use crate::plan::purpose::Purpose;
+use crate::plan::request::Request;
 use crate::topology::{MemberSpec, Topology};
 
 impl Traces<'_> {
@@ -45,8 +46,12 @@ impl Traces<'_> {
         let Some(live) = self.serving().cloned() else { return false };
         topology.cluster.id = Some(live.cluster_id);
         let evidence = Evidence { intent: self.intent.clone(), ..Evidence::default() };
+        let request =
+            &self.run.as_ref().map(|run| Request::with_policy_of(&run.plan)).unwrap_or_default();
         let seen = &Recording { live, evidence };
-        Advisor { topology: &topology, seen, refused: None }.obstacles(command).is_empty()
+        Advisor { topology: &topology, seen, request, is_refused: false }
+            .obstacles(command)
+            .is_empty()
     }
 
     fn continuation(&self) -> Vec<Hint> {

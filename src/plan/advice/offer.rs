@@ -18,7 +18,7 @@ pub(super) struct Offer {
 impl Offer {
     /// `None`: the command makes no plan, or needs more from the operator, such as a name or a backup.
     pub(super) fn new(command: &Command, advisor: Advisor<'_>) -> Option<Self> {
-        let base = advisor.refused.cloned().unwrap_or_default();
+        let base = advisor.request;
         let fresh = |task| Request { task, allow_outage: false, ..base.clone() };
         let request = match command.verb {
             None => base.clone(),
