@@ -25,7 +25,7 @@ use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
 use crate::evidence::keyspace::Keyspace;
 use crate::evidence::recording::Evidence;
-use crate::gather::look::{START, look_and_tell};
+use crate::gather::look::{START, explain_silence, look_and_tell};
 use crate::gather::status::assess;
 use crate::report::doctor::first_verdict;
 use crate::report::{Checkup, Depth, Status, code};
@@ -121,7 +121,10 @@ async fn measure(
             told = verdict;
         }
     };
-    let before = observe(cluster, Duration::ZERO, tell).await?;
+    let before = match observe(cluster, Duration::ZERO, tell).await {
+        Ok(live) => live,
+        Err(why) => return Err(explain_silence(why, topology, cluster).await),
+    };
     if let Some(Err(other)) = named.map(|named| named.check_id(&before)) {
         let hosts =
             OptionFuture::from(source.map(|it| Box::pin(it.examine(None)))).await.transpose()?;

@@ -67,6 +67,15 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 let traces = unfinished::find(topology, None, evidence.sites());
                 traces.discount(&mut verdict);
                 traces.withdraw_hints(&mut why);
+                // The causes on the hosts replace the guesses, and only the text shows them.
+                if verdict.has_a_cause
+                    && !verdict.incidents.is_empty()
+                    && args.format == StatusFormat::Text
+                {
+                    for guess in &mut why {
+                        guess.help.clear();
+                    }
+                }
                 print_only_hosts(&traces, verdict, args.format, console)?;
                 return Err(why);
             }
