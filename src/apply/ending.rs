@@ -23,6 +23,7 @@ use crate::gather::look::look;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
+use crate::plan::outline::outline;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::Task;
 use crate::report::status;
@@ -372,7 +373,7 @@ async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), 
         &cluster.holder(),
         &plan.plan_id,
         &plan.base,
-        ApplyState::Finished,
+        ApplyState::Finished(Some(outline(plan))),
         &settings,
         plan.last_change(earlier.as_ref(), true),
     )

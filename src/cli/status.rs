@@ -201,7 +201,11 @@ fn as_text(status: &Status, console: Console) -> String {
     let is_latest = report.findings.iter().all(|it| it.code != code::UNFINISHED_APPLY);
     if let Some(last) = status.live.last_apply.as_ref().filter(|last| last.finished && is_latest) {
         let (plan, by) = (last.plan_id.as_str(), last.by.as_str());
-        report.notes.push(format!("Last apply: plan {plan}, by {by}.").into());
+        let outcome = &status.last_outcome;
+        let when = outcome.finished_at.as_ref().map(|time| format!(", at {}", time.as_str()));
+        let what = outcome.summary.as_ref().map(|summary| format!(": {}", summary.as_str()));
+        let (when, what) = (when.unwrap_or_default(), what.unwrap_or_default());
+        report.notes.push(format!("Last apply: plan {plan}, by {by}{when}{what}.").into());
     }
     text(&report, Depth::Normal)
 }

@@ -110,7 +110,7 @@ impl Cluster {
         if is_begun != finished || seen.leader.is_none() {
             return Ok(());
         }
-        let state = if finished { ApplyState::Finished } else { ApplyState::Begun(None) };
+        let state = if finished { ApplyState::Finished(None) } else { ApplyState::Begun(None) };
         // The caller may start members with any settings, so their record is dropped.
         last_apply::write(self, holder, plan_id, seen, state, &GivenSettings::default(), None)
             .await

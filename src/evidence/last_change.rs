@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::text::Text;
 use crate::cluster::member::MemberId;
 
 /// A part of the record of the last apply. Upkeep and recoveries leave it as it is.
@@ -27,4 +28,14 @@ impl LastChange {
         let Some(Self { plan_id, finished, .. }) = last else { return "none".to_owned() };
         plan_id.chars().take(7).chain([if *finished { 'f' } else { 'u' }]).collect()
     }
+}
+
+/// When the last apply ended, and what it did. Earlier releases record neither.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ApplyOutcome {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub finished_at: Option<Text>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub summary: Option<Text>,
 }

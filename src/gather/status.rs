@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join4;
+use futures_util::future::join5;
 
 use crate::backend::Etcd;
 use crate::backend::keys::{installs, last_apply};
@@ -48,13 +48,15 @@ pub(crate) async fn assess(
             status.compared(cluster.compare(live).await)
         }
     };
-    let (certificates, installs, record, mut status) = join4(
+    let (certificates, installs, record, outcome, mut status) = join5(
         certificates,
         installs::read(cluster, live),
         Box::pin(last_apply::settings(cluster, live)),
+        Box::pin(last_apply::outcome(cluster, live)),
         compared,
     )
     .await;
+    status.last_outcome = outcome.unwrap_or_default();
     status.warnings.extend(record.err().and_then(|unread| unread.warning()));
     // Most clusters have no hook `install`, so only a plan with that hook warns of records that cannot be read.
     status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));

@@ -14,7 +14,7 @@ pub(crate) fn outline(plan: &Document) -> String {
         Purpose::Destroy => Some("stop all members"),
         _ if restores_backup(plan) => Some("restore a backup"),
         _ if plan.has_step(Op::replaces_cluster) => Some("recover the cluster"),
-        _ if plan.steps.is_empty() => Some("update the records and run pending hooks"),
+        _ if plan.steps.is_empty() => Some("finish pending work, and change no member"),
         _ => None,
     };
     if let Some(whole) = whole {

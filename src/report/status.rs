@@ -17,6 +17,7 @@ use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
 use crate::evidence::hosts::Sites;
+use crate::evidence::last_change::ApplyOutcome;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::Advisor;
@@ -53,6 +54,7 @@ pub(crate) struct Status {
     databases: Databases,
     pub broken_links: Vec<BrokenLink>,
     pub certificates: Certificates,
+    pub last_outcome: ApplyOutcome,
     /// Empty without `--hosts`.
     pub hosts: Vec<HostStatus>,
 }

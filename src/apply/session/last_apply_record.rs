@@ -16,6 +16,7 @@ use crate::etcd::lock::key_unavailable;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::Scope;
+use crate::plan::outline::outline;
 use crate::plan::purpose::Purpose;
 use crate::topology::Hook;
 
@@ -184,11 +185,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             && ((self.history.has_acted && has_news) || has_started);
         let written = match self.record.status {
             Record::Other if is_overdue && is_finished => {
-                self.write_record(ApplyState::Finished).await
+                self.write_record(ApplyState::Finished(Some(outline(self.plan)))).await
             }
             Record::Other if is_overdue && has_lock => self.record_intent().await,
             Record::Inherited | Record::Written(_) if is_finished => {
-                self.write_record(ApplyState::Finished).await
+                self.write_record(ApplyState::Finished(Some(outline(self.plan)))).await
             }
             Record::Written(_) if has_lock => self.record_intent().await,
             Record::Unread
@@ -221,7 +222,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
         // During an alarm, etcd cannot check the lock.
         Box::pin(self.confirm_lock()).await?;
-        let is_finished = matches!(state, ApplyState::Finished);
+        let is_finished = matches!(state, ApplyState::Finished(_));
         let (etcd, seen, record) = (&*self.etcd, &self.progress.seen, &self.record);
         let (settings, change) = (&record.settings.current, record.earlier_change.clone());
         let written = if let (Some(intent), Some(last)) = (&record.suspended, &record.read) {

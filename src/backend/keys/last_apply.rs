@@ -12,7 +12,7 @@ use crate::cluster::observation::{LastApply, Observation};
 use crate::etcd::{is_auth_error, key_unavailable};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
-use crate::evidence::last_change::LastChange;
+use crate::evidence::last_change::{ApplyOutcome, LastChange};
 use crate::evidence::reboots::Reboots;
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::topology::MemberSpec;
@@ -29,6 +29,8 @@ struct Record<'a> {
     settings: Option<Settings>,
     #[serde(skip_serializing_if = "Option::is_none")]
     change: Option<LastChange>,
+    #[serde(flatten)]
+    outcome: ApplyOutcome,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -58,7 +60,8 @@ struct SettingsPart {
 #[derive(Debug)]
 pub(crate) enum ApplyState<'a> {
     Begun(Option<&'a Intent>),
-    Finished,
+    /// With the outline of its plan.
+    Finished(Option<String>),
 }
 
 /// Where a record has been written.
@@ -79,10 +82,11 @@ pub(crate) async fn write(
     settings: &GivenSettings,
     change: Option<LastChange>,
 ) -> Result<Written, Finding> {
-    let (finished, intent) = match state {
-        ApplyState::Begun(intent) => (false, intent),
-        ApplyState::Finished => (true, None),
+    let (finished, intent, summary) = match state {
+        ApplyState::Begun(intent) => (false, intent, None),
+        ApplyState::Finished(outline) => (true, None, outline.map(Into::into)),
     };
+    let outcome = ApplyOutcome { finished_at: finished.then(|| etcd.date().into()), summary };
     let raft_index = seen.raft_index.unwrap_or_default();
     let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
     let mut members = settings.clone();
@@ -90,8 +94,8 @@ pub(crate) async fn write(
     let settings =
         (!members.0.is_empty()).then_some(Settings { cluster: seen.cluster_id, members });
     // Serializing strings and numbers cannot fail.
-    let record =
-        serde_json::to_string(&Record { apply, intent, settings, change }).unwrap_or_default();
+    let record = serde_json::to_string(&Record { apply, intent, settings, change, outcome })
+        .unwrap_or_default();
     let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
     else {
         deferred::remove(etcd, seen, LAST_APPLY_KEY);
@@ -185,6 +189,12 @@ pub(crate) async fn change(
     }
     let record = read(etcd, seen).await?;
     Ok(record.and_then(|value| serde_json::from_slice::<ChangePart>(&value).ok()?.change))
+}
+
+/// It is only shown, so a record that cannot be read counts as empty.
+pub(crate) async fn outcome(etcd: &impl Etcd, seen: &Observation) -> Option<ApplyOutcome> {
+    seen.last_apply.as_ref().filter(|last| last.finished)?;
+    serde_json::from_slice(&read(etcd, seen).await.ok()??).ok()
 }
 
 /// Marks the last change as not finished, if it is this plan's. The error is etcd's message.
