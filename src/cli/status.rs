@@ -47,7 +47,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         let source = HostSource { login, wanted, route, endpoints, skips_unlisted: true, console };
         let cluster = cluster.as_ref().map_err(Clone::clone);
         if let Some(interval) = args.watch {
-            let watching = watch(cluster?, wanted, interval.0, args.format, console);
+            let watching = watch(cluster?, wanted, interval.0, args, console);
             return until_interrupted(watching).await.or_else(|findings| {
                 let is_ended = Exit::after(&findings) == Exit::Interrupted;
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
@@ -109,7 +109,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         }
         console.report(status.data.warning().as_slice());
         match args.format {
-            StatusFormat::Text => console.print(&as_text(&status, console))?,
+            StatusFormat::Text => console.print(&as_text(&status, args.verbose, console))?,
             StatusFormat::Json => console.print_json(&json::write(&status.document()))?,
             // `status > new && mv new old` must publish the metrics of an unhealthy cluster, too.
             StatusFormat::Prometheus => {
@@ -195,7 +195,7 @@ fn with_checked_advice(mut status: Status, file: Option<&Wanted>) -> Status {
     status
 }
 
-fn as_text(status: &Status, console: Console) -> String {
+fn as_text(status: &Status, verbose: bool, console: Console) -> String {
     let mut report = status.report();
     console.invocation.complete(&mut report.findings);
     let is_latest = report.findings.iter().all(|it| it.code != code::UNFINISHED_APPLY);
@@ -207,6 +207,7 @@ fn as_text(status: &Status, console: Console) -> String {
         let (when, what) = (when.unwrap_or_default(), what.unwrap_or_default());
         report.notes.push(format!("Last apply: plan {plan}, by {by}{when}{what}.").into());
     }
+    report.sections.extend(status.certificate_table().filter(|_| verbose));
     text(&report, Depth::Normal)
 }
 
@@ -265,7 +266,7 @@ async fn watch(
     cluster: &Cluster,
     wanted: Option<&Wanted>,
     interval: Duration,
-    format: StatusFormat,
+    args: &args::Status,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let topology = wanted.map(|wanted| &wanted.topology);
@@ -281,11 +282,11 @@ async fn watch(
             let traces = unfinished::find(topology, Some(&live), Sites::default());
             status.add_unfinished(&unfinished::with_keys(traces, cluster).await);
         }
-        if format == StatusFormat::Json {
+        if args.format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;
         } else {
             let page = match status {
-                Ok(status) => as_text(&status, console),
+                Ok(status) => as_text(&status, args.verbose, console),
                 Err(findings) => console.drawn(&findings),
             };
             if is_screen {

@@ -17,6 +17,9 @@ pub(in crate::cli) struct Status {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: StatusFormat,
+    /// Also show when each certificate expires
+    #[arg(short, long)]
+    pub verbose: bool,
     /// Repeat at this interval, until Ctrl-C
     #[arg(long, value_name = "INTERVAL", value_parser = interval)]
     #[arg(num_args = 0..=1, default_missing_value = "2s", conflicts_with = "hosts")]

@@ -1,4 +1,4 @@
-//! The certificates in a cluster's status, for programs.
+//! The certificates in a cluster's status.
 
 use serde::Serialize;
 
@@ -6,7 +6,7 @@ use crate::base::amount::{date, seconds};
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
 use crate::evidence::certificates::Kind;
-use crate::report::Status;
+use crate::report::{Cell, Row, Section, Sign, Status, code};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -25,6 +25,20 @@ pub(super) struct CertificateStatus<'s> {
 }
 
 impl Status {
+    pub(crate) fn certificate_table(&self) -> Option<Section> {
+        let mut all = self.listed_certificates();
+        all.sort_by_key(|it| (it.member.is_none(), it.member));
+        let rows = all.into_iter().map(|it| {
+            let owner = it.member.map_or_else(|| code(it.subject.as_str()), code);
+            Row::new(
+                Sign::Same,
+                [owner.into(), it.kind.into(), it.expires_at.into(), Cell::or_dash(it.days_left)],
+            )
+        });
+        Section::table("Certificates", &["of", "kind"], &["expires", "days left"], rows)
+            .unless_empty()
+    }
+
     pub(super) fn listed_certificates(&self) -> Vec<CertificateStatus<'_>> {
         let now = seconds(&self.live.observed_at);
         let all = self.certificates.in_use.iter().map(|certificate| CertificateStatus {
