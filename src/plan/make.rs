@@ -68,41 +68,11 @@ fn make_with(
             }
             draft
         });
-    draft.warn(warnings::of_plan(&draft, seen.evidence.hosts.is_some()));
-    draft.warn(less_tls::in_file(&draft, &seen.evidence.settings, seen.evidence.hosts.as_ref()));
-    draft.add(interrupted_move::check_is_not_moved_twice(&draft, seen));
-    interrupted_move::offer_to_continue(&mut draft.plan.findings, seen);
-    failed_joins::require_removal(&mut draft, request);
-    hooks::require(&mut draft, &request.hooks, &seen.evidence);
-    install_hook::require(&mut draft, &seen.evidence.installs);
-    api_servers::require(&mut draft, &seen.evidence.remains.hosts);
-    api_servers::require_starts(&mut draft, seen);
-    // An unfinished apply cannot be finished before the quorum is back.
-    if draft.purpose() != Purpose::Recovery {
-        draft.add(notice);
-    }
-    draft.add(recorded::left_out(&draft));
-    // With `policy.syncSettings`, a refusal has said so.
-    if !request.syncs_settings || request.change().is_none() {
-        draft.add(seen.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
-    }
-    draft.add(seen.evidence.certificates.warnings(&seen.live));
-    let hosts = seen.evidence.hosts.clone();
-    let review =
-        hosts.as_ref().map(|hosts| preflight::review(&draft.left_to_check(seen), hosts, None));
-    let mut for_rules = seen.clone();
-    for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
-    draft.add(draft.judge_remaining_steps(&for_rules));
-    draft.add(upgrade::findings(&draft, &seen.evidence));
-    draft.add(cluster_identity::ports_in_use(&draft, &request.task, &seen.evidence.listening));
-    if let Some((hosts, review)) = hosts.zip(review) {
-        preflight::add_to(&mut draft, hosts, review, sync);
-    }
-    // The driver has reviewed the same facts.
-    let is_new =
-        |check: &&Finding| draft.findings.iter().all(|known| known.message != check.message);
-    let checks: Vec<_> = seen.evidence.checks.iter().filter(is_new).cloned().collect();
-    draft.add(checks);
+    // The plan's id covers the order of its findings, and so the order of these phases.
+    warn(&mut draft, seen);
+    add_requirements(&mut draft, seen, request);
+    add_notices(&mut draft, seen, request, notice);
+    judge(&mut draft, seen, request, sync);
     draft.seal()
 }
 
@@ -145,4 +115,57 @@ fn find_steps(
     draft.add(warnings);
     draft.add(divergence::warning(draft));
     Ok(())
+}
+
+fn warn(draft: &mut Draft, seen: &Recording) {
+    draft.warn(warnings::of_plan(draft, seen.evidence.hosts.is_some()));
+    draft.warn(less_tls::in_file(draft, &seen.evidence.settings, seen.evidence.hosts.as_ref()));
+    draft.add(interrupted_move::check_is_not_moved_twice(draft, seen));
+    interrupted_move::offer_to_continue(&mut draft.plan.findings, seen);
+}
+
+fn add_requirements(draft: &mut Draft, seen: &Recording, request: &Request) {
+    failed_joins::require_removal(draft, request);
+    hooks::require(draft, &request.hooks, &seen.evidence);
+    install_hook::require(draft, &seen.evidence.installs);
+    api_servers::require(draft, &seen.evidence.remains.hosts);
+    api_servers::require_starts(draft, seen);
+}
+
+fn add_notices(
+    draft: &mut Draft,
+    seen: &Recording,
+    request: &Request,
+    notice: impl IntoIterator<Item = Finding>,
+) {
+    // An unfinished apply cannot be finished before the quorum is back.
+    if draft.purpose() != Purpose::Recovery {
+        draft.add(notice);
+    }
+    draft.add(recorded::left_out(draft));
+    // With `policy.syncSettings`, a refusal has said so.
+    if !request.syncs_settings || request.change().is_none() {
+        draft.add(seen.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
+    }
+    draft.add(seen.evidence.certificates.warnings(&seen.live));
+}
+
+/// Checks the steps against the rule book and the hosts.
+fn judge(draft: &mut Draft, seen: &Recording, request: &Request, sync: &SettingsSync) {
+    let hosts = seen.evidence.hosts.clone();
+    let review =
+        hosts.as_ref().map(|hosts| preflight::review(&draft.left_to_check(seen), hosts, None));
+    let mut for_rules = seen.clone();
+    for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
+    draft.add(draft.judge_remaining_steps(&for_rules));
+    draft.add(upgrade::findings(draft, &seen.evidence));
+    draft.add(cluster_identity::ports_in_use(draft, &request.task, &seen.evidence.listening));
+    if let Some((hosts, review)) = hosts.zip(review) {
+        preflight::add_to(draft, hosts, review, sync);
+    }
+    // The driver has reviewed the same facts.
+    let is_new =
+        |check: &&Finding| draft.findings.iter().all(|known| known.message != check.message);
+    let checks: Vec<_> = seen.evidence.checks.iter().filter(is_new).cloned().collect();
+    draft.add(checks);
 }
