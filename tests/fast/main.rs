@@ -27,6 +27,7 @@ mod documents;
 mod exploration;
 mod extends;
 mod failed_joins;
+mod familiar;
 mod flags;
 mod fleet;
 mod format1;

@@ -31,6 +31,12 @@ cd sandbox
 cp topology.yaml prod-eu.yaml
 ";
 
+/// Makes infra0 the leader, as the tutorial shows it.
+const FIRST_LEADS: &str = r#"
+all=$(grep -o 'http://[0-9.]*:2379' sandbox/topology.yaml | paste -sd,)
+etcdctl --endpoints "$all" move-leader "$(etcdctl --endpoints "$all" member list | grep infra0 | cut -d, -f1)"
+"#;
+
 const LOSE_TWO: &str = "
 kill -KILL $(cat members/infra[12]/*/etcd.pid)
 rm -r members/infra[12]
@@ -75,7 +81,10 @@ fn atlantis_plans_and_applies() {
 #[test]
 fn the_tutorial_replaces_a_member_and_recovers() {
     for program in Program::all() {
-        let output = run(&program, &["ANSWER=sandbox", &blocks("tutorial", "").concat()]);
+        let script =
+            blocks("tutorial", "").concat().replacen("sed -i", &format!("{FIRST_LEADS}sed -i"), 1);
+        let output = run(&program, &["ANSWER=sandbox", &script]);
+        assert_is_printed("tutorial", &output);
         assert_eq!(output.matches("Apply complete!").count(), 2, "{}: {output}", program.version);
     }
 }
@@ -135,13 +144,13 @@ fn an_unfinished_apply_is_continued_by_pasting_its_help() {
         cd sandbox
         etcdplan plan -f topology.yaml | grep -F -- '--restart all`'
         command=$(etcdplan status -f topology.yaml | grep -o 'cd .* --restart all`$' | tr -d '`')
-        printf 'yes\nyes\n' | script -qec "$command" /dev/null || echo "exit code $?"
-        printf 'yes\nsandbox\n' | script -qec "$command" /dev/null
+        printf 'y\nno\n' | script -qec "$command" /dev/null || echo "exit code $?"
+        printf 'sandbox\n' | script -qec "$command" /dev/null
         etcdplan show
     "#;
     let output = run(&Program::all()[0], &[script]);
     for said in
-        ["type the name", "E0007", "Apply complete!", "stopped  restart infra0, infra1, infra2"]
+        ["is accepted", "E0007", "Apply complete!", "stopped  restart infra0, infra1, infra2"]
     {
         assert!(output.contains(said), "{said}: {output}");
     }
@@ -256,4 +265,47 @@ fn run(program: &Program, script: &[&str]) -> String {
     let output = String::from_utf8(ran.stdout).unwrap();
     assert!(ran.status.success(), "{}: {output}", program.version);
     output
+}
+
+/// The host does not answer until the timer has shown three different times, so the test waits for no fixed time.
+#[test]
+fn the_timer_advances_while_a_host_holds_back_its_answer() {
+    let script = r#"
+        etcdplan sandbox up --members 1
+        sed 's/^driver:.*/driver: { kind: ssh }/' sandbox/topology.yaml >ssh.yaml
+        mkdir bin
+        cat >bin/ssh <<'END'
+#!/bin/sh
+case " $* " in *" -G "*) exit ;; esac
+timeout 120 sh -c 'until [ "$(grep -aoE "waiting for [0-9.]+ +[0-9]+s" screen | sort -u | wc -l)" -ge 3 ]; do sleep 0.1; done' && touch seen
+exit 255
+END
+        chmod +x bin/ssh
+        TERM=xterm PATH=$PWD/bin:$PATH script -qfc 'etcdplan plan ssh.yaml --refresh' screen </dev/null
+        [ -e seen ]
+    "#;
+    assert!(run(&Program::all()[0], &[script]).contains("Reading the cluster: waiting for"));
+}
+
+/// Each line of a `console` block must be printed, in order and without gaps, except at `…`. Numbers may differ.
+fn assert_is_printed(page: &str, output: &str) {
+    let shape = |line: &str| {
+        let shown =
+            anstream::adapter::strip_str(line.trim_end().rsplit('\r').next().unwrap()).to_string();
+        let words = shown
+            .split_whitespace()
+            .map(|word| if word.contains(|c: char| c.is_ascii_digit()) { "#" } else { word });
+        words.collect::<Vec<_>>().join(" ").replace('✓', "+") + "\n"
+    };
+    let (text, printed) = (
+        fs::read_to_string(format!("docs/{page}.md")).unwrap(),
+        output.lines().map(shape).collect::<String>(),
+    );
+    let blocks = text.split("```").filter_map(|block| block.strip_prefix("console\n"));
+    for part in blocks.flat_map(|block| block.split("…\n")) {
+        assert!(
+            printed.contains(&part.lines().map(shape).collect::<String>()),
+            "{part}\nis not in\n{output}"
+        );
+    }
 }
