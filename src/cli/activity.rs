@@ -2,11 +2,12 @@
 
 use std::io::{self, Write as _};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{mem, thread};
 
 use terminal_size::{Width, terminal_size_of};
 use textwrap::{Options, WordSeparator, WordSplitter};
+use tokio::time::Instant;
 
 use crate::base::awaited::Awaited;
 use crate::base::text::escaped;

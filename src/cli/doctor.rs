@@ -193,7 +193,7 @@ async fn measure(
     let Some((mut verdict, examined)) = on_hosts else {
         let mut checkup = Checkup::of_cluster(name, &status, seen, &[]);
         hosts::with_file_for_advice(wanted, &live, |file, request| {
-            checkup.check_advice(file, request, &status)
+            checkup.check_advice(file, request, &status);
         });
         checkup.add_unfinished(&traces);
         return Ok(checkup);

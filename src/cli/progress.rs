@@ -11,11 +11,12 @@
 //! Without a terminal, one log line per event.
 
 use std::io::{self, Write as _};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::Builder;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
+use tokio::time::Instant;
 
 use crate::apply::Event;
 use crate::apply::operator::Operator;

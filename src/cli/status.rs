@@ -48,7 +48,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         let cluster = cluster.as_ref().map_err(Clone::clone);
         if let Some(interval) = args.watch {
             let watching = watch(cluster?, wanted, interval.0, args, console);
-            return until_interrupted(watching).await.or_else(|findings| {
+            return until_interrupted(Box::pin(watching)).await.or_else(|findings| {
                 let is_ended = Exit::after(&findings) == Exit::Interrupted;
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
@@ -189,7 +189,7 @@ fn with_checked_advice(mut status: Status, file: Option<&Wanted>) -> Status {
     if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
         let live = &status.live.clone();
         hosts::with_file_for_advice(file, live, |file, request| {
-            status.check_advice(file, request, None)
+            status.check_advice(file, request, None);
         });
     }
     status

@@ -110,7 +110,12 @@ impl Wal {
             file.seek(SeekFrom::Start(wal.end.try_into().map_err(io::Error::other)?))?;
             // Zeros may be a hole, with intact records behind it.
             let (zeros, mut part) = (vec![0; UNWRITTEN], Vec::new());
-            while file.by_ref().take(UNWRITTEN as u64).read_to_end(&mut part)? > 0 {
+            while file
+                .by_ref()
+                .take(UNWRITTEN.try_into().map_err(io::Error::other)?)
+                .read_to_end(&mut part)?
+                > 0
+            {
                 if !zeros.starts_with(&part) {
                     remainder.extend(&part);
                 }
