@@ -253,8 +253,11 @@ impl<'a> OneFile<'a> {
     }
 
     fn fail(self, findings: &[Finding], console: Console) -> Result<Exit, Vec<Finding>> {
+        let findings = &mut findings.to_vec();
         if !self.is_one {
             console.note(format!("`{}`:", self.file.path.display()));
+            console.invocation.fit(findings);
+            report::pasteable_commands::complete(findings, &self.file.path.to_string_lossy(), &[]);
         }
         let format = self.args.output.format;
         let format = if is_joined(format, self.is_one) { Format::Text } else { format };
@@ -318,20 +321,14 @@ pub(super) fn fail(
     format: Format,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let mut report = failure(&file.display().to_string(), findings);
-    console.invocation.fit(&mut report.findings);
-    report.complete_commands(&if format == Format::Text {
-        console.invocation.connection_flags()
-    } else {
-        Vec::new()
-    });
+    let report = failure(&file.display().to_string(), findings);
     console.print(&match format {
         Format::Markdown => markdown(&report),
         Format::Html => html(&report),
         Format::Github => github(&report),
         _ => String::new(),
     })?;
-    Ok(console.fail(&report.findings))
+    Ok(console.fail(findings))
 }
 
 pub(super) fn print(

@@ -4,7 +4,7 @@
 use super::remedy::Remedy;
 use super::{Incident, Outage};
 use crate::base::amount::age;
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint, Verb};
 use crate::diagnosis::listed;
 use crate::plan::start_obstacles::Cause;
@@ -33,7 +33,7 @@ impl Outage<'_> {
         let restore = Verb::Recover.with([Flag::Backup(COPY.into()), Flag::AllowOutage]);
         let go_back = "to go back to the unused data, and lose every write since the switch";
         let keep = "to keep the data in use, and lose the writes that only the unused data has";
-        let mut finding = Finding::problem("W0305", message)
+        let mut finding = Finding::problem(code::MEMBER_DOWN, message)
             .detail(source.at_host(&used))
             .help(Hint::new("back up the data in use").run(Verb::Backup))
             .help(Hint::new("back up the unused data").run_on_host(copy).at(&host))

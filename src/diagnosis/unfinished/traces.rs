@@ -109,12 +109,12 @@ impl<'a> Traces<'a> {
             // Any other plan is recorded in the cluster before its first action with a quorum.
             (_, Some(_)) if !run.ends_cluster() => false,
             (_, Some(live)) if is_old(live) => {
-                let is_down = |it: &Action| self.down().any(|own| self.name(own) == it.member);
+                let left_down = |it: &Action| self.down().any(|own| self.name(own) == it.member);
                 let may_be_parked = self.sites.0.is_empty()
                     && run.begun <= 1
                     && plan.paused_api_servers().next().is_some();
                 live.apply_since(&plan.base, &plan.plan_id).is_none()
-                    && (run.actions().any(is_down) || may_be_parked || !self.parked().is_empty())
+                    && (run.actions().any(left_down) || may_be_parked || !self.parked().is_empty())
             }
             (_, Some(live)) => live.members.len() == 1 && plan.goal().members.len() > 1,
         }
