@@ -63,7 +63,7 @@ check_drift() {
   fi
   case $etcdplan_exit in
   0) ;;
-  2) fail 2 "A cluster differs from its file, or an apply has left work. Correct the file, or apply it with $repair." ;;
+  2) fail 2 "A cluster differs from its file, or an apply left work pending. Correct the file, or apply it with $repair." ;;
   *) fail "$etcdplan_exit" "A cluster has no plan that can be applied: $(last_error)" ;;
   esac
   if has_finding W0430; then
@@ -99,7 +99,7 @@ decide() {
   run_on_files ci "$@" "${flags[@]}"
   job_exit=$etcdplan_exit
   while read -r level message; do forge_log "$level" "$message"; done <"$work/annotations"
-  [ "$job_exit" = 0 ] || grep -q '^error ' "$work/annotations" || forge_log error "The job has failed: $(last_error)"
+  [ "$job_exit" = 0 ] || grep -q '^error ' "$work/annotations" || forge_log error "The job failed: $(last_error)"
 }
 
 # The token is not among the arguments, which every user of the machine can see.

@@ -33,7 +33,7 @@ read_inputs() {
   while read -r line; do
     [ -z "$line" ] || paths+=("$line")
   done <<<"${ETCDPLAN_CI_FILES:-}"
-  [ ${#paths[@]} != 0 ] || stop 64 "Name the topology files or folders in $(forge_input files), one on each line."
+  [ ${#paths[@]} != 0 ] || stop 64 "Name the topology files or directories in $(forge_input files), one per line."
   # These are only split into words. No shell ever evaluates them.
   read -ra flags <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_FLAGS:-}")"
   read -ra apply_flags <<<"$(tr '\n' ' ' <<<"${ETCDPLAN_CI_APPLY_FLAGS:-}")"

@@ -231,7 +231,7 @@ impl Directories {
         let place = self.wal.display();
         Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
             .help("if etcd runs with `--wal-dir`, set `host.walDir` to that directory in the topology file")
-            .help(format!("if the log is lost: make an empty folder `{place}`, and run this again"))
+            .help(format!("if the log is lost: make an empty directory `{place}`, and run this again"))
     }
 }
 

@@ -235,7 +235,7 @@ async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Findin
         format!("etcd would refuse a step to this user: {}", action.doing()),
     )
     .detail(denial)
-    .help("log in as a user with the role `root`"))
+    .help("log in as a user with the `root` role"))
 }
 
 /// Earlier releases let any user move leadership.

@@ -192,7 +192,7 @@ impl Outcome {
     fn check_starts(&mut self, plan: &Document, live: &Observation) {
         for member in live.members.iter().filter(|member| !member.health.may_run()) {
             if plan.steps_of(&plan.name(member)).any(|step| step.op().starts()) {
-                let message = format!("{member} is down, although this plan has started it");
+                let message = format!("{member} is down, although this plan started it");
                 self.findings
                     .push(Finding::warning("W0428", message).detail("etcd's log shows the cause"));
             }
@@ -278,11 +278,11 @@ pub async fn end_without_run(
         return Some(Exit::Refused);
     }
     if expected.is_some_and(|id| id != plan.scope().id()) {
-        say("This run has not made the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
+        say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
     }
     // A pipeline applies every merge, and must not make the nightly check forget what another apply has left undone.
     if expected.is_some() && plan.leaves_earlier_work() {
-        say("The earlier apply still counts as unfinished, because it has left work.".into());
+        say("The earlier apply still counts as unfinished, because it left work pending.".into());
         return Some(Exit::Done);
     }
     let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
@@ -296,7 +296,7 @@ pub async fn end_without_run(
         } else if has_found_settings {
             "The settings were not recorded"
         } else {
-            "The cluster did not record what has waited on this machine"
+            "The cluster did not record the updates queued on this machine"
         };
         say(format!("{result}: {}", why.message.as_str()).into());
     }

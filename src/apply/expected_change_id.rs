@@ -31,7 +31,7 @@ pub async fn check_is_expected(
         return Ok(());
     }
     let message = if unfinished.iter().flat_map(|intent| &intent.scopes).any(is_expected) {
-        "the expected change was begun, but this plan is not just the rest of it"
+        "the expected change was started, but this plan is not just the rest of it"
     } else {
         "this plan is not the expected change"
     };

@@ -272,8 +272,10 @@ impl<'p> Run<'p> {
         cluster: &ClusterModel,
         evidence: &NamedEvidence,
     ) -> Result<(), Finding> {
-        let no_effect =
-            Finding::not_yet(code::NO_EFFECT_YET, format!("{} has no effect yet", action.doing()));
+        let no_effect = Finding::not_yet(
+            code::NO_EFFECT_YET,
+            format!("{} has not taken effect yet", action.doing()),
+        );
         if self.turn.sent.as_ref() != Some(action) {
             self.turn.answer = None;
         }

@@ -55,8 +55,8 @@ pub(crate) async fn up_named(sandbox: &Sandbox, name: &str) -> Result<PathBuf, V
     let topology = load(&file.display().to_string(), text.as_bytes())?.topology;
     fs::create_dir(folder).and_then(|()| fs::write(&file, &text)).map_err(|error| {
         Finding::error("E0506", format!("cannot make `{}`: {error}", folder.display()))
-            .help("end an earlier sandbox: `etcdplan sandbox down`")
-            .help("or name another folder: `--dir DIR`")
+            .help("remove the earlier sandbox: `etcdplan sandbox down`")
+            .help("or name another directory: `--dir DIR`")
     })?;
     if let Err(findings) = start(&topology, folder).await {
         down(folder).await?;
@@ -119,7 +119,7 @@ pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
     let file = fs::read_to_string(folder.join("topology.yaml")).unwrap_or_default();
     if !file.starts_with(MARK) && !folder.join(MARK_FILE).is_file() {
         let message = format!("`{}` is not a sandbox", folder.display());
-        return Err(Finding::refusal("E0508", message).help("name its folder: `--dir DIR`"));
+        return Err(Finding::refusal("E0508", message).help("name its directory: `--dir DIR`"));
     }
     let running =
         || -> Vec<_> { processes(folder).iter().filter_map(|process| process.pid).collect() };

@@ -286,5 +286,5 @@ fn own_file(path: &Path) -> io::Result<fs::Metadata> {
 
 fn unwritten(path: &Path, error: &io::Error) -> Finding {
     let message = format!("cannot write the journal `{}`: {error}", path.display());
-    Finding::error("E0433", message).help("make room there, or set `XDG_STATE_HOME`")
+    Finding::error("E0433", message).help("free up space there, or set `XDG_STATE_HOME`")
 }

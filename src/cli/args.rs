@@ -45,7 +45,7 @@ Terraform's plan and apply for etcd clusters, one safe step at a time.
         restart: <cyan>apply --restart all</>     restore:    <cyan>recover --backup FILE</>
 
 <bold,green>Change</>  <cyan>plan</>      Show the steps that make the cluster match the topology file
-        <cyan>apply</>     Perform a plan, one step at a time
+        <cyan>apply</>     Apply a plan, one step at a time
         <cyan>show</>      Show a saved plan, or list and open earlier applies
         <cyan>validate</>  Check topology files without contacting a cluster
 <bold,green>Check</>   <cyan>status</>    Show the members, their health, and how many voters can fail
@@ -106,7 +106,7 @@ pub(super) struct Cli {
 pub(super) enum Command {
     /// Show the steps that make the cluster match the topology file
     Plan(Plan),
-    /// Perform a plan, one step at a time
+    /// Apply a plan, one step at a time
     Apply(Apply),
     /// Show a saved plan, or list and open earlier applies
     Show(Show),
@@ -229,7 +229,7 @@ pub(super) struct Validate {
     /// Topology files, directories that contain them, or `-` for standard input
     #[arg(required_unless_present = "file", value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
-    /// The same, as the other commands take them
+    /// Same as the positional arguments
     #[arg(short, long, num_args = 1..)]
     pub(super) file: Vec<PathBuf>,
     /// Include subdirectories, and refuse two files for one cluster

@@ -108,7 +108,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
 async fn stream(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let refused = |reason| {
         Finding::error("E0494", format!("cannot stream the backup: {reason}"))
-            .help("pipe `etcdplan backup -` into a program, or name a folder instead of `-`")
+            .help("pipe `etcdplan backup -` into a program, or name a directory instead of `-`")
     };
     if args.keep.is_some() || args.etcdutl.is_some() || args.format != TextOrJson::Text {
         return Err(refused("`--keep`, `--etcdutl` and `--format` are for files").into());
@@ -152,7 +152,7 @@ async fn sources(
         let evidence = divergence.evidence(&live);
         live = divergence.backup_sources(&live);
         let (source, _) = backup_source(&live)?;
-        let message = format!("members hold different data: the backup has that of {source}");
+        let message = format!("members hold different data: the backup has the data of {source}");
         let help = "to save the data of another member: `--trust NAME`";
         console.report(&[Finding::warning("W0338", message).details(evidence).help(help)]);
     }

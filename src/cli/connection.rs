@@ -251,7 +251,9 @@ fn password(wanted: Option<&Wanted>) -> Result<Option<String>, Finding> {
     let password = text.trim_end_matches(['\r', '\n']);
     if password.contains(char::is_control) {
         let message = "`connect.passwordFile` has more than one line: it is not a password";
-        return Err(Finding::error("E0453", message).help("name a file with the password alone"));
+        return Err(
+            Finding::error("E0453", message).help("name a file that contains only the password")
+        );
     }
     Ok(Some(password.to_owned()))
 }

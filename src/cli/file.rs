@@ -318,7 +318,7 @@ fn is_descriptor(path: &Path) -> bool {
 /// contents. So a symlink's target must be inside the link's folder and have the same extension.
 fn open(path: &Path) -> Result<File, Finding> {
     if path.is_dir() {
-        return Err(unreadable(path, &"it is a folder"));
+        return Err(unreadable(path, &"it is a directory"));
     }
     let is_regular = path.metadata().map_err(|error| unreadable(path, &error))?.is_file();
     let file = path.canonicalize().unwrap_or_default();
@@ -326,7 +326,7 @@ fn open(path: &Path) -> Result<File, Finding> {
     let stays =
         folder.is_ok_and(|folder| file.starts_with(folder)) && file.extension() == path.extension();
     if !is_regular || !stays || file.starts_with("/proc") {
-        return Err(unreadable(path, &"it is not a regular file in its own folder").help(
+        return Err(unreadable(path, &"it is not a regular file in its own directory").help(
             "if it is a link, name the link's target; to read a program's output, pass `-`",
         ));
     }

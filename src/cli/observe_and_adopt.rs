@@ -147,7 +147,7 @@ fn create(path: &Path, text: &str) -> Result<(), Finding> {
         new.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(path)))
     });
     written.map_err(|error| {
-        let hint = "`adopt` overwrites no file: delete it, or choose another name";
+        let hint = "`adopt` does not overwrite files: delete it, or choose another name";
         file::unwritable(path, &error)
             .details((error.kind() == ErrorKind::AlreadyExists).then_some(hint))
     })

@@ -246,7 +246,7 @@ impl<'a> OneFile<'a> {
                     &["file", "recursive", "format"],
                 ),
             };
-            console.note(format!("To perform it: `{command}`"));
+            console.note(format!("To apply it: `{command}`"));
         }
         let has_work = plan.needs_run() || plan.leaves_earlier_work();
         Ok(if args.detailed_exitcode && has_work { Exit::Changes } else { Exit::Done })

@@ -59,13 +59,13 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         file::save(&plan, out)?;
         let left_out = ["file", "allow_outage", "format"];
         format!(
-            "To perform it: `{}`",
+            "To apply it: `{}`",
             console.invocation.command_line(&["apply", &out.to_string_lossy()], &left_out)
         )
     } else {
         let again = console.invocation.command_line(&["recover"], &[]);
         let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
-        let id = if restores { ", and the next one has another cluster id" } else { "" };
+        let id = if restores { ", and the next one has a different cluster id" } else { "" };
         format!("This plan is not saved{id}. To save one for `apply`: `{again} -o recovery.json`")
     };
     if plan.applyable && args.output.format == Format::Text {

@@ -294,7 +294,7 @@ impl ClusterModel {
         let finding = if !most(Health::may_run) {
             Finding::not_yet(code::QUORUM_LOST, "the cluster has no quorum")
                 .help("start the members that are down: a majority brings the cluster back")
-                .help(Hint::when("if their data is lost for good").run(Verb::Recover))
+                .help(Hint::when("if their data is lost permanently").run(Verb::Recover))
         } else if most(could_work) {
             // `all` would be refused if the host of a member that is down does not answer.
             let is_one_down = self.voters().any(|(_, voter)| !voter.health.may_run());
@@ -370,7 +370,7 @@ pub fn kept_apart() -> Finding {
 
 fn needs_restart(restarts: impl IntoIterator<Item = Flag>) -> Finding {
     let restart = Command { verb: None, flags: restarts.into_iter().collect() };
-    Finding::not_yet(code::VOTERS_APART, "enough voters run, but they cannot all reach each other")
+    Finding::not_yet(code::VOTERS_APART, "enough voters are running, but they cannot all reach each other")
         .help("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates")
         .help(Hint::when("if the fix needs a restart, and at least one member answers").say("use a file that changes nothing else").run(restart.with(Flag::AllowOutage)))
         .help("if no member answers: restart etcd manually on each host")

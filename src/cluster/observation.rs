@@ -244,7 +244,7 @@ impl Observation {
         let others: Vec<_> =
             others.map(|(url, id)| format!("`{url}` has the cluster id {id}")).collect();
         (!others.is_empty()).then(|| {
-            Finding::warning("W0345", "another cluster answers too: clients that reach it get other data")
+            Finding::warning("W0345", "another cluster answers too: clients that reach it get different data")
                 .details(others)
                 .help("if a recovery has replaced the other cluster, stop its etcd permanently; otherwise remove that URL from the file")
         })
@@ -358,7 +358,7 @@ impl Disturbance {
     pub fn finding(self) -> Finding {
         match self {
             Self::NoSpace => Finding::refusal(code::NO_SPACE, "the cluster is out of space")
-                .detail("the NOSPACE alarm is active: etcd takes no writes")
+                .detail("the NOSPACE alarm is active: etcd accepts no writes")
                 .help(Remedy::FreeSpace)
                 .help(Hint::when("to change members before you free space").run(Flag::AllowOutage)),
             Self::Corrupt => Finding::refusal("E0331", "members hold different data")
@@ -374,7 +374,7 @@ impl Disturbance {
             Self::Downgrade => Finding::refusal("E0332", "a downgrade of etcd is enabled")
                 .detail("a new member would have to be exactly one minor version lower")
                 .help("first set `cluster.version` to the older version to finish the downgrade, or to the newer version to cancel it, and apply only that change"),
-            Self::Election => Finding::not_yet("E0333", "an election is going on")
+            Self::Election => Finding::not_yet("E0333", "an election is in progress")
                 .help("try again: an election takes 2 s, or longer with a larger `--election-timeout`")
                 .help("if the election does not end, check the members' network, clocks and certificates"),
             Self::ListsDiffer => Finding::not_yet("E0335", "members disagree on the member list")

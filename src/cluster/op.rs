@@ -191,7 +191,7 @@ impl Action {
             Op::Defragment { .. } => "defragmenting",
             Op::Compact { .. } => return "compacting the history".to_owned(),
             Op::Disarm { alarm } => return format!("disarming the {alarm} alarm"),
-            Op::EnableDowngrade { .. } => return "beginning the downgrade".to_owned(),
+            Op::EnableDowngrade { .. } => return "starting the downgrade".to_owned(),
             Op::CancelDowngrade => return "cancelling the downgrade".to_owned(),
         };
         format!("{verb} {}", self.member)

@@ -244,7 +244,7 @@ fn late_heartbeats(seen: &Examination) -> Option<Finding> {
     })?;
     let mut speeds = members.iter().filter_map(|member| member.speed.as_ref());
     let when = if speeds.any(|speed| speed.late_heartbeats.in_window() > 0) {
-        "again and again"
+        "repeatedly"
     } else {
         "earlier, but not now"
     };

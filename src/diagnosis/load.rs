@@ -170,7 +170,7 @@ fn slow_reads(seen: &Examination, is_symptom: bool) -> Option<Finding> {
         ))
     })?;
     let limit = format!(
-        "limit: {} (etcd's mixin), plus twice the way to the leader and its quorum",
+        "limit: {} (etcd's mixin), plus twice the latency to the leader and its quorum",
         latency(READ_LIMIT)
     );
     Some(delay("W0715", "linearizable reads are slow", affected, is_symptom).detail(limit))

@@ -24,10 +24,12 @@ pub fn members_differ(file: &Topology, live: &Observation) -> Option<Finding> {
 
 fn difference(entry: &MemberSpec, member: &LiveMember) -> Option<String> {
     let what = match &member.name {
-        _ if entry.peer_urls != member.peer_urls => "has other peer URLs".to_owned(),
+        _ if entry.peer_urls != member.peer_urls => "has different peer URLs".to_owned(),
         _ if entry.role != member.role => format!("is a {}", member.role),
         Some(name) if *name != entry.name => format!("is named {name}"),
-        Some(_) if entry.client_urls != member.client_urls => "has other client URLs".to_owned(),
+        Some(_) if entry.client_urls != member.client_urls => {
+            "has different client URLs".to_owned()
+        }
         // A member has neither a name nor client URLs before its first start.
         _ => return None,
     };

@@ -51,7 +51,7 @@ pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
     places.first()?;
     let finding = Finding::problem("W0719", format!("new connections to {} get no answer", listed(places)))
         .detail("the port is open: etcd may be at its limit of open files, be paused, or still wait for a quorum after its start")
-        .detail("at that limit, peers and connected clients go on working");
+        .detail("at that limit, peers and connected clients keep working");
     Some(finding.help(clients_hint()).help(FILES_HELP))
 }
 
@@ -99,7 +99,7 @@ fn memory(seen: &Examination) -> Option<Finding> {
         cause.unwrap_or_default()
     );
     Some(Finding::warning("W0724", message).details(evidence).detail(format!(
-        "etcd holds its watchers, the answers under way, and the last `--snapshot-count` writes, but at least {KEPT_ENTRIES}"
+        "etcd holds its watchers, in-flight responses, and the last `--snapshot-count` writes, but at least {KEPT_ENTRIES}"
     )))
 }
 

@@ -194,7 +194,7 @@ fn hanging(seen: &Examination) -> Option<Finding> {
         };
         Some(format!("{member} answers simple requests, but {sign}"))
     })?;
-    let finding = Finding::problem("W0710", format!("the disk of {names} probably hangs"));
+    let finding = Finding::problem("W0710", format!("the disk of {names} is probably hung"));
     Some(with_help(finding.details(evidence), members))
 }
 
@@ -234,10 +234,8 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
         }
     }
     if let Some(bytes) = members.iter().find_map(|(member, _)| large_values(member)) {
-        finding = finding.detail(format!(
-            "the values have {} on average, which takes time on any disk",
-            Size(bytes)
-        ));
+        finding = finding
+            .detail(format!("the values average {}, which takes time on any disk", Size(bytes)));
     }
     let mut finding = with_help(finding, members.iter().map(|(member, _)| *member));
     if verdict != Verdict::IsSlow {

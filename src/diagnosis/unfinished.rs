@@ -128,9 +128,11 @@ impl Traces<'_> {
         };
         let unknown = match (&self.holder, &self.intent) {
             (None, Some(_)) => {
-                "it holds no lock any more; only the machine where it ran shows how it ended"
+                "it no longer holds the lock; only the machine where it ran shows how it ended"
             }
-            _ => "its journal is not on this machine; before you act, check that it no longer runs",
+            _ => {
+                "its journal is not on this machine; before you act, check that it is no longer running"
+            }
         };
         let summary = self.run.as_ref().map_or(vec![unknown.into()], |run| run.summary.clone());
         let list = |lead: &str, all: Vec<String>| {

@@ -157,7 +157,7 @@ impl HeldBack {
 fn failed(what: &str, reason: &str) -> Finding {
     let finding = Finding::error("E0473", format!("{what}: {reason}"));
     if is_auth_error(reason) {
-        return finding.help("log in as a user with the role `root`");
+        return finding.help("log in as a user with the `root` role");
     }
     finding
 }

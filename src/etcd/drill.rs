@@ -118,7 +118,7 @@ impl EtcdPrograms {
         restore.args(["snapshot", "restore"]).args(IDENTITY).arg(absolute(database)?);
         let status = spawn(restore, folder)?.wait().await?;
         if !status.success() {
-            return Err(format!("`{}` has ended with {status}", self.restorer.display()).into());
+            return Err(format!("`{}` exited with {status}", self.restorer.display()).into());
         }
         let data = folder.path().join("data");
         disable_authentication(&data)?;
@@ -154,7 +154,7 @@ impl EtcdPrograms {
         let keys = tokio::select! {
             keys = timeout(limit, count_keys(folder, facts.revision)) => keys,
             status = etcd.wait() => {
-                return Err(format!("`{}` has ended with {}", self.etcd.display(), status?).into());
+                return Err(format!("`{}` exited with {}", self.etcd.display(), status?).into());
             }
         };
         etcd.kill().await?;

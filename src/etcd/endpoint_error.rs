@@ -110,7 +110,7 @@ impl Cluster {
         }
         let mut explained = self.explain(endpoint, error).await;
         if explained.finding.code == code::NOT_PERMITTED && self.settings.user.is_some() {
-            let why = "users without the role `root` need the page `/metrics`, which this URL does not serve \
+            let why = "users without the `root` role need the `/metrics` page, which this URL does not serve \
                        (as with `--listen-client-http-urls`)";
             explained.finding = explained.finding.detail(why);
         }
@@ -153,7 +153,7 @@ impl Cluster {
                 code::NOT_PERMITTED,
                 format!("`{endpoint}`: user `{user}` lacks permission"),
             )
-            .help("log in as a user with the role `root`")
+            .help("log in as a user with the `root` role")
         };
         finding.detail(message)
     }
@@ -252,7 +252,7 @@ fn unreachable(endpoint: &Url, message: &str) -> EndpointError {
 fn without_tls(endpoint: &Url) -> Finding {
     let http = endpoint.with_scheme(Scheme::Http);
     Finding::error("E0418", format!("`{endpoint}` does not speak https"))
-        .help(format!("if it serves plain http, write `{http}`; else check for a proxy on the way"))
+        .help(format!("if it serves plain http, write `{http}`; else check for a proxy in between"))
 }
 
 pub(super) fn not_etcd(endpoint: &Url) -> Finding {

@@ -266,7 +266,7 @@ fn client_url(member: &LiveMember) -> Option<&Url> {
 /// etcd's own words, and for a refusal the role that the call needs.
 pub(crate) fn with_needed_role(message: &str) -> String {
     if is_auth_error(message) {
-        return format!("this needs a user with the role `root` ({message})");
+        return format!("this needs a user with the `root` role ({message})");
     }
     message.to_owned()
 }

@@ -325,7 +325,7 @@ pub(crate) fn key_unavailable(message: String) -> Finding {
     }
     let finding = if is_auth_error(&message) {
         Finding::error("E0442", "the etcd user does not have permission to take the lock")
-            .help("log in as a user with the role `root`, who may also change members")
+            .help("log in as a user with the `root` role, which may also change members")
             .help("grant the user's role access to etcdplan's keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
     } else if is_alarm(&message) {
         Finding::warning(

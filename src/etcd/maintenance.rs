@@ -144,7 +144,7 @@ pub(super) fn failure(action: &Action, error: &Error) -> Finding {
         format!("etcd refuses the request for {}: {message}", action.doing()),
     );
     if is_auth_error(&message) {
-        refusal.help("log in as a user with the role `root`")
+        refusal.help("log in as a user with the `root` role")
     } else if matches!(action.op(), Op::Defragment { .. })
         && message.contains("no space left on device")
     {

@@ -101,7 +101,7 @@ impl Cluster {
             }
             // Logins fail while there is no leader. That is temporary, so it is not a refusal.
             if is_auth_error(&message) && !self.is_logged_out(endpoint) {
-                refused(call, member, &message).help("log in as a user with the role `root`")
+                refused(call, member, &message).help("log in as a user with the `root` role")
             } else if REFUSALS.iter().any(|refusal| message.ends_with(refusal)) {
                 refused(call, member, &message)
             } else if let (MemberCall::MoveLeader { to }, true) = (call, is_late(&error)) {

@@ -23,7 +23,7 @@ pub(crate) const WARNING_DAYS: i64 = 30;
 
 /// Running members keep the CA file that they loaded at startup, so they would reject a member that is restarted alone.
 pub(crate) const AFTER_THE_CA: &str =
-    "put a new CA and its certificates on all hosts, then restart all members at once, by hand";
+    "put a new CA and its certificates on all hosts, then manually restart all members at once";
 
 /// What handshakes and local files have shown. Whatever is absent is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -227,9 +227,7 @@ impl Certificates {
             "W0364",
             format!("the peer certificate of {} {lack}", names.join(", ")),
         )
-        .detail(
-            "open connections go on working, but a member that restarts may be unable to rejoin",
-        )
+        .detail("open connections keep working, but a member that restarts may be unable to rejoin")
         .help(lack.remedy());
         if lack == Lack::ClientAuth {
             finding = finding.help("if the members connect with a second certificate, name it in `host.env`: `ETCD_PEER_CLIENT_CERT_FILE`");

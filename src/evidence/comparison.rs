@@ -89,7 +89,7 @@ impl Verification {
         if groups.len() > 1 {
             "the members hold different data".to_owned()
         } else if self.is_denied {
-            "etcd gives hashes only to a user with the role `root`".to_owned()
+            "etcd gives hashes only to a user with the `root` role".to_owned()
         } else if !unchecked.is_empty() {
             unchecked.iter().map(Text::as_str).collect::<Vec<_>>().join("; ")
         } else if live.standing().healthy < 2 {
@@ -141,7 +141,7 @@ impl Comparison {
             format!("`--trust {trusted}` needs the members' hashes, which were not compared");
         Err(Finding::refusal("E0339", message)
             .details(self.unchecked.iter().map(Text::as_str))
-            .help("run the command against the live cluster, without `--no-verify`, as a user with the role `root`"))
+            .help("run the command against the live cluster, without `--no-verify`, as a user with the `root` role"))
     }
 
     /// The difference that was found, if the majority is to be trusted.

@@ -147,8 +147,8 @@ impl LiveMember {
     pub(crate) fn fullness(&self) -> Option<String> {
         let size = self.db_size?;
         Some(match self.quota {
-            Some(quota) => format!("{self} has {size}, and a quota of {quota}"),
-            None => format!("{self} has {size}, and does not report its quota"),
+            Some(quota) => format!("{self} is at {size}, with a quota of {quota}"),
+            None => format!("{self} is at {size}, and does not report its quota"),
         })
     }
 }

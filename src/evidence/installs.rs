@@ -74,7 +74,7 @@ impl Installs {
             let message = format!("it is unknown which etcd the next start of {member} will use");
             let is_older = member.version.is_some_and(|runs| version.is_minor_before(runs));
             Finding::warning(code::UNTRIED_INSTALL, message)
-                .detail(format!("the hook `install` was called for etcd {version} on its host, and {member} has not started with that since"))
+                .detail(format!("the `install` hook was called for etcd {version} on its host, and {member} has not started with that since"))
                 .details(is_older.then(|| format!("etcd {version} cannot start there once a downgrade to it is cancelled")))
                 .help("to install `cluster.version` there and restart that member, apply a file that has this hook")
                 .into()

@@ -23,14 +23,14 @@ impl UnreadKeys {
     /// Tells a user what stays hidden. Other failures pass, or show in the health of the members.
     pub(crate) fn warning(&self) -> Option<Finding> {
         let Self::Denied(why) = self else { return None };
-        let message = "this user may not read the keys below `etcdplan/`, so an unfinished apply goes unnoticed";
+        let message = "this user may not read the keys under `etcdplan/`, so an unfinished apply goes unnoticed";
         Some(Finding::warning("W0430", message).detail(why.as_str()).help(GRANT).help(ADD_ROLE))
     }
 
     /// Refuses a plan that needs the record of the members' settings.
     pub(crate) fn refusal(&self) -> Finding {
         let message =
-            "`policy.syncSettings` needs the keys below `etcdplan/`, and they cannot be read";
+            "`policy.syncSettings` needs the keys under `etcdplan/`, and they cannot be read";
         let refusal = Finding::refusal("E0448", message);
         let refusal = match self {
             Self::Denied(why) => refusal.detail(why.as_str()).help(GRANT).help(ADD_ROLE),

@@ -122,7 +122,7 @@ pub(crate) fn warning(
     } else {
         "could not check whether there are any v2 keys".to_owned()
     };
-    let message = format!("{product} will not have the keys of the v2 API");
+    let message = format!("{product} will not have the v2 API keys");
     Some(Finding::warning("W0489", message).detail(evidence))
 }
 

@@ -104,7 +104,7 @@ pub async fn plan_live(
     }
     add_checks(&mut seen, &plan, hosts).await;
     if flags.checks_hosts && !probes_hosts {
-        let message = "settings, free space, ports and certificates were not checked: that needs the driver `ssh`";
+        let message = "settings, free space, ports and certificates were not checked: that needs the `ssh` driver";
         seen.evidence.checks.push(Finding::warning("W0510", message));
     }
     Ok(make_with_advice(topology, &seen, request))
@@ -144,7 +144,7 @@ async fn add_remains(
 
 /// The refusal of a flag that needs the facts of the hosts.
 pub(crate) fn needs_ssh(flag: &str) -> Finding {
-    Finding::refusal("E0519", format!("`{flag}` needs the driver `ssh`"))
+    Finding::refusal("E0519", format!("`{flag}` needs the `ssh` driver"))
         .help("write `driver: { kind: ssh }` into the file")
         .help(
             Hint::when("to give every member the file's settings with this driver")

@@ -152,7 +152,7 @@ impl Machines {
                 plan.judge_remaining_steps(&Recording { live: plan.base.clone(), evidence }),
             );
         } else {
-            let what = "whether the data has keys of the v2 API, or lists removed members";
+            let what = "whether the data has v2 API keys, or lists removed members";
             findings.extend(disks.unchecked(&plan.topology, &[], what));
         }
         findings

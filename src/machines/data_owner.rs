@@ -118,7 +118,7 @@ pub async fn check_before_start(
         Some(disk) if disk.flaw.is_some() => "has damaged data".to_owned(),
         Some(_) => return Ok(()),
     };
-    let moved = Hint::when("if a move that was given up has left its data on another host")
+    let moved = Hint::when("if an abandoned move left its data on another host")
         .say("replace it too")
         .run(Flag::replace(&job.member));
     let refusal = Finding::refusal("E0342", format!("`{}` {problem}", job.member)).help(help);
@@ -141,5 +141,5 @@ pub(super) fn check_room_for_restore(
         format!("`{host}`: {free} are free in `{path}`, and the restore needs {needed}"),
     )
     .detail("the old data is kept, and the restore makes two copies")
-    .help("make room for etcd's data, or mount a larger disk"))
+    .help("free up space for etcd's data, or mount a larger disk"))
 }

@@ -32,7 +32,7 @@ impl Machines {
         let on_line = &mut |_, line| say(self.secrets.hide(&format!("{member}: {line}").into()));
         Call { program, folder: &self.folder, variables }.run(limit, on_line).await.map_err(
             |problem| {
-                Finding::error(code::HOOK_FAILED, format!("the hook `{hook}` failed for {member}"))
+                Finding::error(code::HOOK_FAILED, format!("the `{hook}` hook failed for {member}"))
                     .detail(problem)
             },
         )
@@ -48,7 +48,7 @@ impl Machines {
             let Some(name) = program.first() else { continue };
             if may_run && !self.is_runnable(name) {
                 let message =
-                    format!("the hook `{hook}` cannot run: `{name}` is no executable file");
+                    format!("the `{hook}` hook cannot run: `{name}` is not an executable file");
                 refusals.push(Finding::refusal(code::HOOK_FAILED, message).detail(
                     "a path is relative to the topology file, and a bare name is looked up on `PATH`",
                 ));

@@ -264,7 +264,7 @@ fn check_system(system: &str) -> Result<(), Finding> {
     if system == "linux" {
         return Ok(());
     }
-    let message = format!("`sandbox` and the driver `process` need Linux, and this is {system}");
+    let message = format!("`sandbox` and the `process` driver need Linux, and this is {system}");
     Err(Finding::refusal("E0512", message))
 }
 

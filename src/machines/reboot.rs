@@ -69,11 +69,11 @@ impl Machines {
             findings.push(if self.is_runnable(name) {
                 Finding::warning("W0514", "what the hosts start after a reboot is not checked")
                     .detail(
-                        "the program `reboot` must make sure that etcd starts at boot, unchanged",
+                        "the `reboot` program must make sure that etcd starts at boot, unchanged",
                     )
             } else {
                 let message =
-                    format!("the program `reboot` cannot run: `{name}` is no executable file");
+                    format!("the `reboot` program cannot run: `{name}` is not an executable file");
                 Finding::refusal("E0511", message)
             });
         }

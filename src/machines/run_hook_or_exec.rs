@@ -36,7 +36,7 @@ impl Call<'_> {
         match subprocess::run(&mut command, "", limit, on_line).await {
             Ok(Some(status)) if status.success() => Ok(()),
             Ok(Some(status)) => Err(format!("`{name}` ended with {status}")),
-            Ok(None) => Err(format!("`{name}` did not end within {}", TimeSpan::rounded(limit))),
+            Ok(None) => Err(format!("`{name}` did not finish within {}", TimeSpan::rounded(limit))),
             Err(error) => Err(format!("cannot run `{name}`: {error}")),
         }
     }

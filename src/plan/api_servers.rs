@@ -39,7 +39,7 @@ pub(super) fn require(draft: &mut Draft, hosts: &HostStates) {
     if !skipped.is_empty() {
         let message = format!("no API server is stopped on {}", skipped.join(", "));
         draft.add([Finding::warning("W0572", message).detail(
-            "ssh does not get there; if an API server still runs, it serves outdated objects",
+            "ssh cannot connect; if an API server is still running, it serves outdated objects",
         )]);
     }
 }

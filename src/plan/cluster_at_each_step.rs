@@ -54,7 +54,7 @@ impl Plan {
         let id = self.steps.len();
         if self.position(self.goal()) != Some(id) {
             let message = format!("after step {id} the cluster matches an earlier stage");
-            let help = "split the change into two files, and apply one after the other";
+            let help = "split the change into two files, and apply them one at a time";
             return Err(Finding::refusal("E0302", message).help(help).into());
         }
         Ok(())

@@ -92,7 +92,7 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
             )
             .detail(format!("`{url}` leads to {}", live.stranger(url)))
             .help(format!("give {name} another address or other ports"))
-            .help("if nobody needs that cluster any more, end its process first"));
+            .help("if nobody needs that cluster any more, stop its process first"));
         }
     }
     topology.cluster.check_id(live)

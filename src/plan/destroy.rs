@@ -71,8 +71,11 @@ fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
     });
     let protected =
         members.iter().filter(|entry| entry.protect).map(|MemberSpec { name, .. }| {
-            Finding::refusal("E0207", format!("{name} is protected, and would be stopped for good"))
-                .help(format!("keep {name} as it is, or delete `protect: true` from it"))
+            Finding::refusal(
+                "E0207",
+                format!("{name} is protected, and would be stopped permanently"),
+            )
+            .help(format!("keep {name} as it is, or delete `protect: true` from it"))
         });
     let outage = (!draft.limits.allow_outage).then(|| {
         Finding::refusal("E0311", format!("destroying `{name}` stops all reads and writes"))

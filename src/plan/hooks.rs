@@ -36,7 +36,7 @@ pub struct HookCall {
 pub(super) fn require(draft: &mut Draft, hooks: &Hooks, evidence: &Evidence) {
     if draft.is_recovery() && !draft.steps.is_empty() && hooks.program(Hook::AfterStart).is_some() {
         draft.add([Finding::warning("W0426", "this plan runs no hooks, because they may need the cluster")
-            .help("if an earlier apply has left a member out of service, run `afterStart` for it by hand afterwards")]);
+            .help("if an earlier apply has left a member out of service, run `afterStart` for it manually afterwards")]);
     }
     if draft.is_recovery() || draft.purpose() == Purpose::Destroy {
         return;
@@ -46,7 +46,7 @@ pub(super) fn require(draft: &mut Draft, hooks: &Hooks, evidence: &Evidence) {
     let waiting = waiting.filter(|_| hooks.program(Hook::AfterStart).is_some()).map(|member| {
         Finding::warning(
             code::OUT_OF_SERVICE,
-            format!("an apply has not run the hook `afterStart` for {member} yet"),
+            format!("an apply has not run the `afterStart` hook for {member} yet"),
         )
         .detail("`apply` runs it once that member is healthy, even if there are no changes")
     });

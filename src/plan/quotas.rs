@@ -201,6 +201,6 @@ pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
         finding.help("to let every plan apply changed settings, add `policy: { syncSettings: true }` to the file")
     };
     let is_offered = plan.steps.iter().any(|step| plan.offered_quota(step).is_some());
-    let unless = "it changes only if the program `reboot` passes the file's settings on to etcd";
+    let unless = "it changes only if the `reboot` program passes the file's settings on to etcd";
     (!lines.is_empty()).then(|| finding.details(lines).details(is_offered.then_some(unless)))
 }

@@ -66,7 +66,7 @@ fn check_is_possible(plan: &Document) -> Result<(), Finding> {
             code::OWN_HOST,
             "the members run on the same host as etcdplan",
         )
-        .detail("the driver `process` reboots nothing")
+        .detail("the `process` driver reboots nothing")
         .help("to restart only etcd, use `--restart` instead of `--reboot`"));
     }
     let alarms = [Disturbance::NoSpace, Disturbance::Corrupt];

@@ -100,7 +100,7 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
         "W0346",
         "etcdplan cannot verify that your programs stop or wipe the correct member",
     )
-    .help("add the program `check` to `driver.exec`");
+    .help("add the `check` program to `driver.exec`");
     (!driver.has_check() && plan.steps.iter().any(is_unchecked)).then_some(finding)
 }
 

@@ -17,7 +17,7 @@ use crate::plan::{Plan, Step};
 pub(crate) enum CannotKeep {
     #[strum(to_string = "`policy.wipeRemoved` asks for that")]
     Policy,
-    #[strum(to_string = "`driver.exec` has no program `putAside` to rename it")]
+    #[strum(to_string = "`driver.exec` has no `putAside` program to rename it")]
     NoProgram,
     #[strum(to_string = "its host has no room for both the old data and the new")]
     NoRoom,

@@ -57,8 +57,9 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 
 impl Alternative {
     pub(super) fn footnote(self) -> Option<&'static str> {
-        (self == Self::MoveLeader)
-            .then_some("If a member leads when its turn comes, `apply` first moves leadership.")
+        (self == Self::MoveLeader).then_some(
+            "If a member is the leader when its turn comes, `apply` first moves leadership.",
+        )
     }
 
     pub(super) const fn short(self) -> &'static str {
@@ -71,9 +72,9 @@ impl Alternative {
 
     pub(super) const fn words(self) -> &'static str {
         match self {
-            Self::MoveLeader => "first moves leadership if the member leads by then",
+            Self::MoveLeader => "first moves leadership if the member is the leader by then",
             Self::MoveLeaderToTrusted => {
-                "first moves leadership if the member leads by then, or if the leader's data differs"
+                "first moves leadership if the member is the leader by then, or if the leader's data differs"
             }
             Self::UndoMove => {
                 "starts the member on its old host, with its old peer URLs, if the copy fails"

@@ -97,7 +97,7 @@ impl<'p> Effects<'p> {
         effects.extend(self.enabled_unit(step));
         effects.extend(plan.version_to_put_back(step).map(|newer| {
             let words = format!("if this etcd fails, installs etcd {newer} again, and stops");
-            Effect::new("has the same way back", words)
+            Effect::new("has the same rollback", words)
         }));
         if self.may_rename_removed_data(step) {
             let words = "renames any data of a removed member there to `member.removed-ID`";
@@ -122,7 +122,7 @@ impl<'p> Effects<'p> {
 
     /// A comparison of hashes only reads, and nearly every plan has one.
     fn preparation(&self, preparation: &Preparation) -> Option<Effect> {
-        let snapshot = |words| Effect::new("first causes a raft snapshot", words);
+        let snapshot = |words| Effect::new("first triggers a raft snapshot", words);
         Some(match preparation {
             Preparation::CopyAhead { .. } => {
                 Effect::new("serves during that copy", "the member still serves during that copy")
@@ -145,7 +145,7 @@ impl<'p> Effects<'p> {
         let program = code(shell_words::join(self.plan.hooks().program(hook)?));
         self.plan.steps_with(hook).find(|other| other.id == step.id)?;
         let when = if hook == Hook::AfterStart { "then" } else { "first" };
-        let words = format!("{when} runs the hook `{hook}`: {program}");
+        let words = format!("{when} runs the `{hook}` hook: {program}");
         Some(Effect::new(&format!("{when} runs `{hook}`"), words))
     }
 

@@ -23,7 +23,7 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
     Some(match plan.purpose() {
         Purpose::Bootstrap => format!("{steps}. The plan creates a new, empty cluster."),
         Purpose::Destroy => {
-            format!("{steps}. The plan stops the cluster for good, and deletes no data.")
+            format!("{steps}. The plan stops the cluster permanently, and deletes no data.")
         }
         _ if plan.summary.min_can_lose == 0 && is_warned => step_count(plan.summary),
         _ if plan.summary.min_can_lose == 0

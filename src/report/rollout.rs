@@ -47,7 +47,7 @@ impl Row {
         let why = match cause {
             Cause::Unreviewed => "no comment of a merged request shows its plan".to_owned(),
             Cause::Changed => "it or its file has changed since the review".to_owned(),
-            Cause::FailedBefore => "its apply has failed in another run".to_owned(),
+            Cause::FailedBefore => "its apply failed in another run".to_owned(),
             Cause::Stopped => {
                 "an earlier run began this rollout, and failed or was cancelled".to_owned()
             }
@@ -67,7 +67,7 @@ impl Row {
     fn drift(&self) -> Option<String> {
         let differs = self
             .differs
-            .then(|| "it differs from its file, and no reviewed change waits".to_owned());
+            .then(|| "it differs from its file, and no reviewed change is pending".to_owned());
         let what = differs.or_else(|| self.trouble.as_ref().map(words));
         what.filter(|_| self.verdict.is_settled())
     }
@@ -82,7 +82,7 @@ pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
     let turns = || rows.iter().filter_map(|row| Some((&row.file, row.turn.as_ref()?)));
     let had_nothing = |row: &Row| row.verdict == Verdict::Done && !row.has_applied();
     let lists: [(&str, Vec<&String>); 4] = [
-        ("Its steps that are not done", turns().flat_map(|(_, turn)| &turn.steps_left).collect()),
+        ("Remaining steps", turns().flat_map(|(_, turn)| &turn.steps_left).collect()),
         ("Applied", earlier.iter().chain(files(Row::has_applied).filter(is_new)).collect()),
         ("Nothing left to do", files(had_nothing).filter(is_new).collect()),
         ("Not started", files(|row| row.verdict == Verdict::Wait).collect()),

@@ -114,12 +114,14 @@ impl Status {
         if past.is_empty() {
             return;
         }
-        let finding =
-            Finding::problem("W0731", "the cluster's health has changed during the window")
-                .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
-                .help(
-                    "see in etcd's log whether a member keeps crashing, and run this command again",
-                );
+        let finding = Finding::problem(
+            "W0731",
+            "the cluster's health has changed during the window",
+        )
+        .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
+        .help(
+            "check etcd's log to see whether a member keeps crashing, and run this command again",
+        );
         self.findings.push(finding);
     }
 

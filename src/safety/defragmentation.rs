@@ -56,7 +56,7 @@ pub(super) fn no_snapshot_is_under_way(case: &Case<'_>) -> Option<Finding> {
     };
     let member = case.evidence.live.members.iter().find(is_busy)?;
     let message =
-        format!("{} must wait: {member} sends or receives a snapshot", case.action.doing());
+        format!("{} must wait: {member} is sending or receiving a snapshot", case.action.doing());
     Some(Finding::not_yet("E0382", message))
 }
 
@@ -67,7 +67,7 @@ pub(super) fn no_backup_is_read(case: &Case<'_>) -> Option<Finding> {
     when(case.evidence.databases.as_ref()?.get(member)?.streams_backup)?;
     let message =
         format!("{} must wait: a client is reading a backup from it", case.action.doing());
-    Finding::not_yet("E0382", message).help("wait for that backup, or end it").into()
+    Finding::not_yet("E0382", message).help("wait for that backup, or cancel it").into()
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub(super) fn none_has_failed(case: &Case<'_>) -> Option<Finding> {
         case.other_members().find(|(name, other)| is_untried(*name) && !other.health.may_run())?;
     Finding::refusal(
         "E0439",
-        format!("{name} has not come back since the hook `install` ran for it"),
+        format!("{name} has not come back since the `install` hook ran for it"),
     )
     .detail(format!("the same could happen to {}", case.member))
     .help(Hint::new("find the cause in its log, and start it first").run(Flag::restart(name)))

@@ -54,7 +54,7 @@ pub(super) fn only_members_in_sync_vote(case: &Case<'_>) -> Option<Finding> {
     let health = case.target()?.health;
     when(health != Health::Healthy)?;
     Finding::not_yet("E0318", format!("{} cannot vote yet: it is {health}", case.member))
-        .help("check that it runs, and that the other members reach its peer URL")
+        .help("check that it is running, and that the other members can reach its peer URL")
         .into()
 }
 

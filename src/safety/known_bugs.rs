@@ -87,7 +87,7 @@ const KNOWN_BUGS: &[KnownBug] = &[
     KnownBug {
         trigger: Trigger::Nothing,
         versions: &[v(4, 42)..v(4, 43), v(5, 28)..v(5, 29), v(6, 9)..v(6, 10)],
-        what: "with authentication, only the role `root` gets the member list and the alarms",
+        what: "with authentication, only the `root` role gets the member list and the alarms",
         source: "etcd pull requests 21549, 21550 and 21551",
     },
     KnownBug {
@@ -189,8 +189,10 @@ pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
     let all_fixed = advised_release(version);
     let finding = listing(version, format!("etcd {version} has known bugs"))?;
     let finding = finding.help(
-        Hint::new(format!("upgrade to {all_fixed} or later, by `cluster.version` in the file"))
-            .run(Verb::Plan),
+        Hint::new(format!(
+            "upgrade to {all_fixed} or later, by setting `cluster.version` in the file"
+        ))
+        .run(Verb::Plan),
     );
     let loses_writes = LOSES_WRITES.contains(&version)
         || (voters == 1 && LOSES_WRITES_ALONE.iter().any(|range| range.contains(&version)));
@@ -202,7 +204,10 @@ pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
 pub(crate) fn of_target(version: Version) -> Option<Finding> {
     let message = format!("this plan starts etcd {version}, which has known bugs");
     let (finding, all_fixed) = (listing(version, message)?, advised_release(version));
-    Some(finding.help(format!("choose {all_fixed} or later, by `cluster.version` in the file")))
+    Some(
+        finding
+            .help(format!("choose {all_fixed} or later, by setting `cluster.version` in the file")),
+    )
 }
 
 /// The release that a help names instead of `version`: the one from which on its minor version has all known fixes.
@@ -249,7 +254,7 @@ mod tests {
         };
         let upgrade = |to| {
             format!(
-                "upgrade to {to} or later, by `cluster.version` in the file: `etcdplan plan -f FILE`"
+                "upgrade to {to} or later, by setting `cluster.version` in the file: `etcdplan plan -f FILE`"
             )
         };
         assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.35"))));

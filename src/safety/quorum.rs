@@ -75,7 +75,7 @@ pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
     let is_restart = matches!(case.op, Op::Restart { .. });
     if case.limits.allow_outage || (is_restart && case.evidence.allows_restart_outage) {
         let by = if case.limits.allow_outage { "--allow-outage" } else { "policy.allowOutage" };
-        let message = format!("the cluster takes no writes while {} is down", case.member);
+        let message = format!("the cluster accepts no writes while {} is down", case.member);
         return Some(Finding::warning("W0302", message).detail(format!("allowed by `{by}`")));
     }
     let message = format!("{} stops all writes", case.action.doing());

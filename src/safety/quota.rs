@@ -52,10 +52,10 @@ impl NextQuota {
         let data = if of_backup { "backup" } else { "database" };
         let evidence = match size {
             Some(size) if size >= quota => {
-                format!("the {data} has {size}, so the NOSPACE alarm would block all writes")
+                format!("the {data} is {size}, so the NOSPACE alarm would block all writes")
             }
             Some(size) => {
-                format!("the {data} has {size}, and all members should have the same quota")
+                format!("the {data} is {size}, and all members should have the same quota")
             }
             None => format!(
                 "the size of the {data} is not known; if it is larger, the NOSPACE alarm blocks all writes"
@@ -76,8 +76,7 @@ impl NextQuota {
             && matches!(situation, Situation::Restart | Situation::Join)
         {
             finding = finding.help(
-                Hint::when("to make the database smaller first")
-                    .run(Verb::Apply.with([Flag::FreeSpace])),
+                Hint::when("to shrink the database first").run(Verb::Apply.with([Flag::FreeSpace])),
             );
         }
         Some(Finding { severity, ..finding })

@@ -19,7 +19,7 @@ pub(super) fn none_block_the_upgrade(case: &Case<'_>) -> Option<Finding> {
     when(crosses(from, case.op.started_version(*wanted_version)?, WITHOUT_V2))?;
     Finding::refusal(
         "E0370",
-        "the cluster has keys of the v2 API, which prevent etcd 3.6 from starting",
+        "the cluster has v2 API keys, which prevent etcd 3.6 from starting",
     )
     .detail(evidence)
     .help("move the v2 clients to v3, then delete the v2 keys: `ETCDCTL_API=2 etcdctl rm --recursive KEY`")

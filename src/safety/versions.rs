@@ -16,7 +16,8 @@ pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
     let cluster = case.cluster.version.unwrap_or(oldest);
     when(!oldest.is_beside(newest) || oldest.is_minor_before(cluster))?;
     let newest = newest.max(cluster);
-    let message = format!("a member with etcd {oldest} does not fit into a cluster with {newest}");
+    let message =
+        format!("a member with etcd {oldest} is not compatible with a cluster that runs {newest}");
     Finding::refusal("E0336", message)
         .help("upgrade the older members first, one minor version at a time")
         .into()

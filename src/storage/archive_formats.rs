@@ -122,7 +122,7 @@ impl UnpackError {
             }
             Self::NotOneBackup(format, names) => not_one_backup(path, format, &names),
             Self::NoDatabase => {
-                Finding::refusal("E0479", format!("`{place}` is not a backup of etcd"))
+                Finding::refusal("E0479", format!("`{place}` is not an etcd backup"))
                     .detail(format!(
                         "it is packed with {format}, and does not contain an etcd database"
                     ))

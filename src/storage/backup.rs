@@ -58,7 +58,7 @@ impl UnpackedBackup {
             return Err(bad("E0476", "is empty"));
         }
         if !metadata.is_file() || !BoltDatabase::has_magic(self.path()).map_err(unreadable(path))? {
-            return Err(bad("E0479", "is not a backup of etcd"));
+            return Err(bad("E0479", "is not an etcd backup"));
         }
         if metadata.len() % 512 != 32 {
             return Err(bad(

@@ -101,7 +101,7 @@ impl Contents {
         };
         // The third field of `authpb.User`.
         if !parts(&entry, 3).any(|role| role == b"root") {
-            return Some(format!("user `{user}` lacks the role `root` in the backup"));
+            return Some(format!("user `{user}` lacks the `root` role in the backup"));
         }
         // The second field of `authpb.User`. It is empty for a user without a password.
         let hash = String::from_utf8_lossy(part(&entry, 2));
@@ -114,7 +114,7 @@ impl Contents {
 fn no_digest(size: Size) -> Option<Finding> {
     size.0.is_multiple_of(512).then(|| {
         Finding::warning("W0496", "the backup has no digest, so its content could not be verified")
-            .detail("its pages fit together, but a damaged key or value would be restored unnoticed")
+            .detail("its pages are consistent, but a damaged key or value would be restored unnoticed")
             .detail("a copy of `member/snap/db` may also lack writes that were only in the member's log")
     })
 }

@@ -99,8 +99,8 @@ fn with_room<T>(Size(size): Size, create: impl Fn(&Path) -> io::Result<T>) -> Re
     }
     Err(Finding::error(
         "E0701",
-        format!("no temporary folder has {needed} free for a copy of the database"),
+        format!("no temporary directory has {needed} free for a copy of the database"),
     )
     .details(reasons)
-    .help("set TMPDIR to a folder with enough free space"))
+    .help("set TMPDIR to a directory with enough free space"))
 }

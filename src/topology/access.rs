@@ -62,11 +62,11 @@ fn ssh_like(file: &mut Value, out: &mut Findings) -> Option<String> {
 /// Adds the keys to the schema of `connect`.
 pub(super) fn add_to_schema(schema: &mut Schema) {
     let about =
-        "With `ssh`, each member is reached through ssh to its host. A plan has it in `requires`.";
+        "With `ssh`, each member is reached through ssh to its host. Plans store it in `requires`.";
     add_property(schema, "via", json!({ "description": about, "enum": VIA }));
-    let about = "A host that ssh has no jump host for is reached with the settings of this one. A plan has it in `requires`.";
+    let about = "Hosts without a jump host in your ssh configuration use this host's settings. Plans store it in `requires`.";
     add_property(schema, "sshLike", json!({ "description": about, "type": "string" }));
     let about = "With `host`, each command reads a client certificate and its key from a member's host, with sudo. \
-                 A plan has it in `requires`.";
+                 Plans store it in `requires`.";
     add_property(schema, "credentials", json!({ "description": about, "enum": CREDENTIALS }));
 }

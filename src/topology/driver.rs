@@ -67,7 +67,7 @@ pub struct Ssh {
 }
 
 /// A program for each action: an argument list, run without a shell. An action that is not
-/// configured is done by hand.
+/// configured is done manually.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(transform = older_keys::exec_schema)]
@@ -164,7 +164,7 @@ impl Driver {
         None
     }
 
-    /// Whether the operator performs this task by hand.
+    /// Whether the operator performs this task manually.
     pub fn is_by_hand(&self, task: &HostTask) -> bool {
         match self.kind {
             DriverKind::Manual => true,

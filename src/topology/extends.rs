@@ -77,7 +77,7 @@ impl Chain<'_> {
         let mut parsed = parsed?;
         if parsed.api_version() != Some("etcdplan/v1") {
             let help = "write `apiVersion: etcdplan/v1`";
-            parsed.findings.report("E0123", ["/apiVersion"], "unknown version of the format", help);
+            parsed.findings.report("E0123", ["/apiVersion"], "unknown format version", help);
         }
         Ok(parsed)
     }

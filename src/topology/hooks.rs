@@ -11,11 +11,11 @@ use crate::base::spelling::nearest;
 use crate::topology::findings::Findings;
 use crate::topology::{deserialize, older_keys};
 
-/// Programs that run where etcdplan runs. Each is an argument list, run without a shell. A plan has them in `requires`.
+/// Programs that run where etcdplan runs. Each is an argument list, run without a shell. Plans store them in `requires`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Hooks {
-    /// Runs before a member is restarted with another version, which is in `ETCDPLAN_VERSION`.
+    /// Runs before a member is restarted with a different version, which is in `ETCDPLAN_VERSION`.
     #[serde(skip_serializing_if = "Option::is_none")]
     install: Option<Vec<String>>,
     /// Runs before a serving member is stopped, restarted, defragmented or removed.
@@ -89,7 +89,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> Hooks {
         out.report(
             "E0124",
             [&format!("/hooks/{hook}/0")],
-            format!("the hook `{hook}` has no program"),
+            format!("the `{hook}` hook has no program"),
             help,
         );
     }

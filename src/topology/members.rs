@@ -63,7 +63,7 @@ pub struct MemberSpec {
     /// What happens to its data when its address changes.
     #[serde(default)]
     pub data: DataPolicy,
-    /// Refuse to replace or demote it. Deleting the whole entry still removes the member.
+    /// Refuse to replace or demote this member. Deleting the whole entry still removes the member.
     #[serde(default)]
     pub protect: bool,
     /// Its machine.

@@ -112,7 +112,7 @@ fn reboot_program(file: &mut Value, out: &mut Findings) -> Option<Vec<String>> {
     let program = program.ok().filter(|words| words.first().is_some_and(|name| !name.is_empty()));
     if program.is_none() {
         let help = "write a program and its arguments, all as strings: `reboot: [./reboot.sh]`";
-        out.report("E0124", ["/driver/exec/reboot"], "the action `reboot` has no program", help);
+        out.report("E0124", ["/driver/exec/reboot"], "the `reboot` action has no program", help);
     }
     program
 }
@@ -154,7 +154,7 @@ fn backup_dir(file: &mut Value, out: &mut Findings) -> Option<String> {
     match take_word(file, "/policy", "backup", BACKUP, out) {
         Some("none") if dir.is_some() => drop(remove(file, "/policy", "backupDir")),
         Some("before-apply") if dir.as_ref().is_none_or(String::is_empty) => {
-            let help = "add `backupDir: backups`: a folder, relative to this file";
+            let help = "add `backupDir: backups`: a directory, relative to this file";
             out.report("E0105", ["/policy/backup"], "missing field `backupDir`", help);
         }
         _ => {}
@@ -188,19 +188,19 @@ pub(super) fn policy_schema(schema: &mut Schema) {
         "Whether a plan begins with a backup; default: if `backupDir` is set. Not in plans.";
     add_property(schema, "backup", json!({ "description": about, "enum": BACKUP }));
     let about =
-        "What happens to a learner that does not join in time. A plan has it in `requires`.";
+        "What happens to a learner that does not join in time. Plans store it in `requires`.";
     add_property(schema, "onFailedJoin", json!({ "description": about, "enum": ON_FAILED_JOIN }));
-    let about = "Restart each member whose `host.env` has changed since it was last applied. A plan has it in `requires`.";
+    let about = "Restart each member whose `host.env` has changed since it was last applied. Plans store it in `requires`.";
     add_property(schema, "syncSettings", json!({ "description": about, "type": "boolean" }));
     let about = "Read the hosts for every plan, and restart each member whose settings differ from the file. Needs the `ssh` driver, and implies `syncSettings`.";
     add_property(schema, "refresh", json!({ "description": about, "type": "boolean" }));
-    let about = "Allow restarts that stop all writes, if both the cluster and the file have fewer than three voters. A plan that needs it has it in `requires`.";
+    let about = "Allow restarts that stop all writes, if both the cluster and the file have fewer than three voters. A plan that needs it stores it in `requires`.";
     add_property(schema, "allowOutage", json!({ "description": about, "type": "boolean" }));
 }
 
 /// Adds the older keys to the schema of `driver.exec`.
 pub(super) fn exec_schema(schema: &mut Schema) {
-    let about = "Reboots a member's host, for `--reboot`. A plan has it in `requires`.";
+    let about = "Reboots a member's host, for `--reboot`. Plans store it in `requires`.";
     let program = json!({ "description": about, "type": "array", "items": { "type": "string" } });
     add_property(schema, "reboot", program);
     for name in UNUSED_PROGRAMS {

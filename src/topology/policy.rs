@@ -17,11 +17,11 @@ pub struct Policy {
     pub copy_data_above: Size,
     /// How many raft entries a learner may lag when it is promoted.
     pub max_learner_lag: u64,
-    /// The folder in which a backup is saved before the first step; default: no backup.
+    /// The directory in which a backup is saved before the first step; default: no backup.
     pub backup_dir: Option<String>,
     /// Clear the data directory of a removed member.
     pub wipe_removed: bool,
-    /// Allow an even number of voters as the wanted end state.
+    /// Allow an even number of voters as the desired end state.
     pub allow_even_voters: bool,
     /// Whether voters must be spread over zones.
     pub zone_spread: ZoneSpread,

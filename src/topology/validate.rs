@@ -105,12 +105,12 @@ fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
     }
     if driver.kind == DriverKind::Exec && driver.exec.is_none() {
         let help = "add `exec: { start: [./start.sh], stop: [./stop.sh] }`";
-        let message = "the driver `exec` has no programs";
+        let message = "the `exec` driver has no programs";
         out.report("E0124", ["/driver/kind"], message, help);
     }
     for (name, program) in driver.exec.iter().flat_map(|exec| exec.programs()) {
         if program.is_some_and(|program| program.first().is_none_or(String::is_empty)) {
-            let message = format!("the action `{name}` has no program");
+            let message = format!("the `{name}` action has no program");
             let help = format!("write a program and its arguments: `{name}: [./{name}.sh]`");
             out.report("E0124", [&format!("/driver/exec/{name}/0")], message, help);
         }
@@ -122,7 +122,7 @@ fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
     for (at, data, wal) in own.chain([shared]).filter(|_| driver.kind == DriverKind::Process) {
         for (name, dir) in [("dataDir", data), ("walDir", wal)] {
             if dir.is_some() {
-                let message = format!("the driver `process` has no `{name}`");
+                let message = format!("the `process` driver has no `{name}`");
                 let help = "delete it: data is kept below `process.root`";
                 out.report("E0124", [&format!("{at}/host/{name}")], message, help);
             }

@@ -208,7 +208,7 @@ fn members_that_differ_from_the_file_take_one_line() {
     for (file, difference) in [
         ("m1 m2/learner m4", "m3 is not in the file, m4 is not a member"),
         ("m1 m2 m3", "m2 is a learner"),
-        ("m1 m2/learner m3:2390", "m3 has other peer URLs"),
+        ("m1 m2/learner m3:2390", "m3 has different peer URLs"),
     ] {
         assert_eq!(told("voters=(m1* m3) learners=(m2)", file).unwrap(), difference);
     }

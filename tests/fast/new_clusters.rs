@@ -75,7 +75,7 @@ fn a_roll_back_gives_up_a_minority_at_most() {
     // The last two serve, and their hosts were not seen.
     for left in ["voters=(m1*@15 m2% m3%)", "voters=(m1*@15 m2 m3)"] {
         let refusal = roll_back(left, &["m2", "m3"], true).findings[0].to_string();
-        assert!(refusal.starts_with("E0480: a roll-back must stop a majority"), "{refusal}");
+        assert!(refusal.starts_with("E0480: a rollback must stop a majority"), "{refusal}");
     }
 }
 

@@ -168,13 +168,13 @@ fn hosts_that_are_off_are_lost_only_if_the_operator_says_so() {
     };
     let mut one = recorded("debian.stopped");
     switch_off(&mut one, 2);
-    assert!(problems(&one).contains("power the host on; if it is gone for good"));
+    assert!(problems(&one).contains("power the host on; if it is gone permanently"));
 
     let mut two = recorded("debian.all-stopped");
     (2..=3).for_each(|host| switch_off(&mut two, host));
     let told = problems(&two);
     let recovery =
-        "lost them for good, plan a recovery: `etcdplan recover -f FILE --lost h2 --lost h3`";
+        "lost them permanently, plan a recovery: `etcdplan recover -f FILE --lost h2 --lost h3`";
     assert!(told.contains(recovery) && !told.contains("--restart"), "{told}");
 }
 

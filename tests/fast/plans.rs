@@ -195,7 +195,7 @@ fn nobody_guesses_who_is_who() {
     let mut live: Observation = "voters=(m1* m2 m3 m4)".parse().unwrap();
     live.members[3].name = Some("m3".into());
     let told = build_simply(&topology, &live).unwrap_err()[0].to_string();
-    let expected = "E0204: the name of m3 fits several members\n  in the file: m3\n  \
+    let expected = "E0204: the name of m3 matches several members\n  in the file: m3\n  \
                     live: 0000000000000003, 0000000000000004\n  help: write `id:` into m3, to say which member it is";
     assert_eq!(told, expected);
     topology.members[2].id = Some(MemberId(4));

@@ -206,7 +206,7 @@ fn a_process_that_nobody_could_ask_is_not_given_up() {
     let alone = planned("voters=(m1^@15 m2-- m3--)", false, &["m2", "m3"]);
     assert_eq!(alone.steps[0].action.to_string(), "stop m1");
     let silent = planned("voters=(m1^@15 m2^@15 m3--)", false, &["m3"]).findings[0].to_string();
-    assert!(silent.starts_with("E0482: `m1` runs, but did not answer"), "{silent}");
+    assert!(silent.starts_with("E0482: `m1` is running, but did not answer"), "{silent}");
     // Recovery can proceed once they answer or one is stopped.
     assert!(planned("voters=(m1^@15 m2^@15 m3--)", true, &["m3"]).applyable);
     assert!(planned("voters=(m1-@15 m2^@15 m3--)", false, &["m3"]).applyable);
@@ -244,7 +244,7 @@ fn deleted_data_is_saved_from_its_process() {
     survey.lost = ["m2", "m3"].map(Into::into).into();
     let plan = |survey: &Survey| recover(&"m1 m2 m3".parse().unwrap(), survey, &Source::default());
     let told = plan(&survey).findings[0].to_string();
-    assert!(told.starts_with("E0482: `m1` runs, and its data is elsewhere"), "{told}");
+    assert!(told.starts_with("E0482: `m1` is running, but its data is elsewhere"), "{told}");
     let found: Survey = "voters=(m1^@15 m2-- m3--)".parse().unwrap();
     assert!(plan(&Survey { lost: survey.lost.clone(), ..found }).applyable);
     let members = survey.live.take().unwrap().members;

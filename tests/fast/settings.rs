@@ -32,7 +32,7 @@ fn files_that_cannot_be_used() {
         (Settings { ca_file: file("text"), ..none() }, "E0450", "it has no certificate"),
         (pair("one.crt", "text"), "E0450", "cannot use"),
         (pair("one.crt", "two.key"), "E0452", "together"),
-        (pair("one.crt", "p521.key"), "E0452", "is for another key"),
+        (pair("one.crt", "p521.key"), "E0452", "is for a different key"),
         (Settings { key_file: None, ..pair("one.crt", "") }, "E0455", "the client key is missing"),
         (Settings { cert_file: None, ..pair("", "one.key") }, "E0455", "certificate is missing"),
         (

@@ -78,7 +78,7 @@ async fn a_reader_sees_a_learner_that_joined_by_a_snapshot() {
 
 #[tokio::test]
 async fn who_may_do_what() {
-    let root_only = "log in as a user with the role `root`";
+    let root_only = "log in as a user with the `root` role";
     for program in Program::all() {
         let mut servers = Servers::start(&program, 3, None, &[]);
         until(&connect(&servers), HEALTHY).await;

@@ -139,7 +139,7 @@ async fn a_packed_backup_is_restored_with_what_it_holds() {
             run(&format!("{line} --user {user}"), password, 0)
         };
         assert!(
-            recover("locker", PASSWORD).contains("`locker` lacks the role `root` in the backup")
+            recover("locker", PASSWORD).contains("`locker` lacks the `root` role in the backup")
         );
         assert!(recover("newer", PASSWORD).contains("the backup has no user `newer`"));
         assert!(

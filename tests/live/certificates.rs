@@ -83,7 +83,7 @@ async fn a_server_is_verified_on_every_path() {
             for (bad, cause) in [
                 (Order { days: (-9, -2), ..good }, "it expired at 20"),
                 (Order { days: (2, 9), ..good }, "it is not valid before 20"),
-                (Order { extensions: &elsewhere, ..good }, "is for another name"),
+                (Order { extensions: &elsewhere, ..good }, "is for a different name"),
                 (Order { extensions: &for_clients, ..good }, "is not for servers"),
             ] {
                 server.show(bad);

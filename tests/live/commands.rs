@@ -116,7 +116,7 @@ fn what_is_left_to_a_person_is_no_error() {
             desk.address(2)
         );
         assert!(told.find(outline).unwrap() < told.find("main() {").unwrap(), "{told}");
-        assert!(told.contains("\nWarning: stopping infra2 has to be done by hand"), "{told}");
+        assert!(told.contains("\nWarning: stopping infra2 has to be done manually"), "{told}");
         assert!(told.contains("Apply complete!") && !told.contains("Error: "), "{told}");
     }
 }

@@ -110,8 +110,8 @@ async fn a_leader_that_lacks_keys_is_found_under_load_and_replaced() {
 #[ignore = "long"]
 async fn a_minority_can_be_trusted() {
     let stage = restored(&Program::all().pop().unwrap(), ["ab", "ab", "xy"]).await;
-    assert!(!stage.run("backup -f test.yaml backups", 0).contains("has that of m4"));
-    assert!(stage.run("backup -f test.yaml backups --trust m4", 0).contains("has that of m4"));
+    assert!(!stage.run("backup -f test.yaml backups", 0).contains("has the data of m4"));
+    assert!(stage.run("backup -f test.yaml backups --trust m4", 0).contains("has the data of m4"));
     stage.run("plan -f test.yaml --replace m2,m3", 3);
     stage.run("plan -f test.yaml --replace m2,m3 --trust m4 -o plan.json", 0);
     stage.run("apply plan.json --yes", 0);

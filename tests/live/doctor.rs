@@ -158,7 +158,7 @@ async fn what_a_user_may_not_see_is_named() {
             .unwrap()
             .iter()
             .find(|it| it["what"] == "space by prefix and key");
-        assert!(lacks.unwrap()["reason"].as_str().unwrap().contains("the role `root`"), "{seen}");
+        assert!(lacks.unwrap()["reason"].as_str().unwrap().contains("the `root` role"), "{seen}");
     }
 }
 
@@ -173,7 +173,7 @@ async fn a_snapshot_needs_room_and_leaves_no_file() {
     };
     // The kernel's file systems have no room.
     let told = with_tmpdir("/proc");
-    assert!(told.contains("no temporary folder has") && told.contains("0 leases"), "{told}");
+    assert!(told.contains("no temporary directory has") && told.contains("0 leases"), "{told}");
     fs::create_dir(servers.file("room")).unwrap();
     assert!(with_tmpdir("room").contains("Space by prefix"));
     assert_eq!(fs::read_dir(servers.file("room")).unwrap().count(), 0);

@@ -172,7 +172,7 @@ fn nothing_is_left_after_a_signal() {
         Command::new("kill").args([signal, &drill.id().to_string()]).status().unwrap();
         let code = drill.wait().unwrap().code();
         assert!(signal == "-KILL" || (code == Some(130) && is_empty(&scratch(&servers))));
-        until("the folder is deleted", &|| is_empty(&scratch(&servers)));
+        until("the directory is deleted", &|| is_empty(&scratch(&servers)));
         until("etcd ends", &|| !Path::new(&format!("/proc/{}/exe", pid().trim())).exists());
     }
 }

@@ -66,7 +66,7 @@ async fn what_stands_in_the_way() {
             (at(with_http, &none), "E0419", "speaks https"),
             (at(mutual.client_url(1), &none), "E0414", "signed by an unknown authority"),
             (settings(&expired), "E0414", "is not valid now"),
-            (settings(&misnamed), "E0414", "is for another name"),
+            (settings(&misnamed), "E0414", "is for a different name"),
             (anonymous, "E0417", "requires a client certificate"),
             (
                 at(mutual.client_url(1), &stranger),

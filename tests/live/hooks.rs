@@ -55,7 +55,7 @@ fn hooks_surround_each_member() {
 
     let told = stage.run("plan -f test.yaml --restart m2 -o plan.json", 0);
     assert!(
-        told.contains("runs the hook `beforeStop`: `./hook`") && !told.contains("install"),
+        told.contains("runs the `beforeStop` hook: `./hook`") && !told.contains("install"),
         "{told}"
     );
     assert_eq!(calls(), "");
@@ -65,7 +65,9 @@ fn hooks_surround_each_member() {
     // The member still serves, so it is put back.
     assert!(with("fail-beforeStop", "--restart m2", 5).contains("E0438"));
     assert_eq!(calls(), "beforeStop m2, afterStart m2");
-    assert!(with("slow-beforeStop", "--restart m2 --step-timeout 3s", 5).contains("did not end"));
+    assert!(
+        with("slow-beforeStop", "--restart m2 --step-timeout 3s", 5).contains("did not finish")
+    );
     assert_eq!(calls(), "beforeStop m2, afterStart m2");
 
     with("fail-afterStart", "--restart m2,m3", 5);

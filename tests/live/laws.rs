@@ -316,5 +316,5 @@ fn a_fatal_defragmentation_is_not_repeated(scene: &Scene) {
         assert!(requests() <= sent + 1, "{told}");
         told
     });
-    assert!(told.contains("E0437") && told.contains("runs in a new process"), "{told}");
+    assert!(told.contains("E0437") && told.contains("is running as a new process"), "{told}");
 }

@@ -22,7 +22,7 @@ fn only_the_reviewed_change_is_applied() {
         let file = format!("-f sandbox/{name}.yaml");
         format!("apply {file} --yes --expect {}", change_id(&desk, &file))
     });
-    assert!(!desk.run(&before, 0).contains("has not made the expected"));
+    assert!(!desk.run(&before, 0).contains("did not make the expected"));
     // Each run plans only the rest, and the id holds for all of them.
     desk.run(&format!("{next} --until 1"), 0);
     desk.run(&format!("{next} --restart infra0"), 4);
@@ -34,7 +34,7 @@ fn only_the_reviewed_change_is_applied() {
     assert!(refused.contains("[E0447]") && refused.contains("1 to destroy"), "{refused}");
     let again = desk.run(&next, 0);
     assert!(
-        again.contains("No changes.") && again.contains("has not made the expected"),
+        again.contains("No changes.") && again.contains("did not make the expected"),
         "{again}"
     );
     let advised = refused.rsplit_once("--expect").unwrap().1.split('`').next().unwrap();

@@ -231,7 +231,7 @@ async fn a_person_does_what_only_a_person_can() {
         let planned = plan(&servers, folder.path(), &one, PlanOptions::default()).await;
         let mut person = Person::new(|_: &str| {});
         apply(planned, folder.path(), &mut person).await.unwrap();
-        assert!(person.left[0].message.as_str().starts_with("stopping m2 has to be done by hand"));
+        assert!(person.left[0].message.as_str().starts_with("stopping m2 has to be done manually"));
     }
 }
 

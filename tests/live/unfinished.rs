@@ -72,6 +72,7 @@ fn a_restore_is_backed_out_of_until_its_cluster_starts() {
                     assert!(
                         told.contains("`etcdplan apply restore.json`")
                             && !told.contains("lost for good")
+                            && !told.contains("lost permanently")
                     );
                 }
                 fs::remove_dir_all(desk.folder.path().join(".local")).unwrap();

@@ -299,7 +299,7 @@ async fn a_timer_defragments_only_what_has_space_to_free_and_waits_for_a_backup(
         m3.hash().await.unwrap();
     }
     let told = stage.run("apply -f test.yaml --defragment m2 --yes", 0);
-    assert!(told.contains("the database of m2 now has 2."), "{told}");
+    assert!(told.contains("the database of m2 is now 2."), "{told}");
 
     // Nobody reads this stream, so it stays open.
     let backup = m3.snapshot().await.unwrap();

@@ -44,8 +44,8 @@ fn broken_disks_are_refused(layout: &Layout) {
     let data = layout.data_dir;
     for (source, options, words) in [
         ("LABEL=gone", "auto nofail", "no such disk"),
-        ("/srv", "auto bind", "another disk"),
-        ("data", "xfs nofail", "another type"),
+        ("/srv", "auto bind", "a different disk"),
+        ("data", "xfs nofail", "a different type"),
         ("/.drives/data/folder", "auto bind,ro", "read-only"),
         ("/.drives/data/folder", "auto bind,noauto", "noauto"),
     ] {

@@ -252,7 +252,7 @@ fn a_running_member_would_not_come_back(layout: &Layout) {
         2,
         "ip rule add from 10.77.0.12 to 10.77.0.11 sport 2379 blackhole; ip rule add from 10.77.0.12 to 10.77.0.13 sport 2379 blackhole",
     );
-    assert!(doctor("--hosts")["findings"].to_string().contains("h2 runs, but a firewall"));
+    assert!(doctor("--hosts")["findings"].to_string().contains("h2 is running, but a firewall"));
     run(2, "ip rule del sport 2379; ip rule del sport 2379");
     run(3, &format!("echo ETCD_QUOTA_BACKEND_BYTES=8GB >>{}", layout.file));
     run(1, "systemctl disable etcd");

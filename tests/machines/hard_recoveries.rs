@@ -59,7 +59,7 @@ fn a_second_recovery_finds_the_data_of_the_first(layout: &Layout) {
 }
 
 fn a_roll_back_does_without_a_minority(layout: &Layout) {
-    println!("== a roll-back without a minority");
+    println!("== a rollback without a minority");
     let backup = etcdplan(&format!("backup -f {TOPOLOGY} backups"), 0).stdout;
     put("mistake");
     cut(3);

@@ -79,7 +79,7 @@ fn a_stopped_member_starts() {
     bed::run(3, "systemctl stop etcd; mv /etc/etcd/server.key /root");
     bed::wait_for("the others to miss it", || plan("", 0).all.contains("h3 is dead").then_some(()));
     plan("--restart h3 --check-hosts", 3)
-        .mentions(&["/etc/etcd/server.key is not there", "readable by root"]);
+        .mentions(&["/etc/etcd/server.key is missing", "readable by root"]);
     bed::run(3, "mv /root/server.key /etc/etcd");
     apply("--restart h3", 0);
     await_health(3);

@@ -58,7 +58,7 @@ fn a_bootstrap(layout: &Layout) {
 }
 
 fn a_roll_back(layout: &Layout) {
-    println!("== a roll-back");
+    println!("== a rollback");
     back_up("own.db");
     put("mistake");
     let recover = format!("recover -f {TOPOLOGY} --allow-outage --backup");

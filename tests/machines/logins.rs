@@ -121,7 +121,7 @@ fn without_a_password_sudo_never_asks() {
 
 fn a_wrong_password_is_tried_once() {
     export(VARIABLE, "touch /wrong");
-    status("").mentions(&["sudo rejects the password", "has rejected it"]);
+    status("").mentions(&["sudo rejects the password", "rejected it"]);
     let tried = wait_for("the log of PAM", || {
         Some(failures().iter().filter(|count| **count > 0).count()).filter(|hosts| *hosts > 0)
     });

@@ -54,7 +54,7 @@ pub(crate) fn of_the_only_voter(layout: &Layout) {
     assert_ne!(process(1), before);
     send(1, 4);
     apply("", 3).mentions(&["E0311"]);
-    write(4, "/var/lib/etcdplan", "not a folder");
+    write(4, "/var/lib/etcdplan", "not a directory");
     apply("--allow-outage", 5).mentions(&["E0532"]);
     await_health(1);
     bed::run(4, "rm /var/lib/etcdplan");
@@ -217,9 +217,10 @@ fn a_host_that_is_not_ready_stops_nothing(layout: &Layout, old: usize, new: usiz
 
 /// First while the member runs, and then when it is down.
 fn a_failed_copy_leaves_the_member_where_it_was(old: usize, new: usize) {
-    for (program, aftermath) in
-        [("truncate", "still runs on its old host"), ("chown", "started again on its old host")]
-    {
+    for (program, aftermath) in [
+        ("truncate", "is still running on its old host"),
+        ("chown", "started again on its old host"),
+    ] {
         // The move of leadership counts as a change.
         let code = if program == "truncate" && !status(old).is_leader { 1 } else { 5 };
         let (before, path) = (process(old), format!("/usr/local/sbin/{program}"));

@@ -11,7 +11,7 @@ pub(crate) fn story(layout: &Layout) {
     let running = process(1);
     run(2, "systemctl stop etcd");
     run(3, "systemctl stop etcd");
-    apply("--restart all", 0).mentions(&["h1 runs, and is not restarted"]);
+    apply("--restart all", 0).mentions(&["h1 is running, and is not restarted"]);
     assert_eq!(process(1), running);
 
     println!("== all are stopped, and one is disabled");

@@ -152,7 +152,7 @@ fn a_member_that_stays_down_holds_up_the_others(unit: &str) {
     wait_for("a login", || {
         let told = apply("--reboot all --step-timeout 2s", 3);
         told.mentions(&["E0565"]);
-        told.all.contains("has booted again").then_some(())
+        told.all.contains("has rebooted").then_some(())
     });
     assert_eq!(boots(), expected);
     bed::run(first, &format!("touch /repaired; systemctl start {unit}"));

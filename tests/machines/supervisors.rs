@@ -105,7 +105,7 @@ pub(crate) fn a_wrapper_needs_a_confirmation() {
     let settings = "-p User=etcd -p EnvironmentFile=/etc/default/etcd";
     run(5, &format!("echo '{wrapper}' >/opt/loop; systemd-run -u loop {settings} sh /opt/loop"));
     until("ss -ltn | grep -q :2379");
-    is_refused("runs outside of etcd.service");
+    is_refused("is running outside of etcd.service");
     run(5, "systemctl stop loop");
     // As if it had died long after the unit last ran, and no script had seen its process.
     run(5, &format!("cd {DATA}/member; rm supervisor-unknown; touch -d '1 hour' snap/db"));

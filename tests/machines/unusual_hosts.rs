@@ -94,7 +94,7 @@ fn a_short_copy_stops_nothing() {
 fn a_failed_command_ends_a_start() {
     let id = status(3).id;
     with_stand_in(4, "systemctl", "[ $1 != daemon-reload ] || exit 1", || {
-        apply("", 5).mentions(&["a command has failed during the start of h3"]);
+        apply("", 5).mentions(&["a command failed while starting h3"]);
     });
     assert_eq!(processes(4), [0; 0]);
     apply("", 0);

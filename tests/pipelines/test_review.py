@@ -135,7 +135,7 @@ class Review(Story):
         replace(cluster.file, "extends:", "host: { vars: { rack: a } }\nextends:")
         second = self.reviewed("label")
         self.github.check_in_merge_queue(first).passes()
-        self.github.check_in_merge_queue(first, second).fails("pull request 2 has not shown", "exit-code=4")
+        self.github.check_in_merge_queue(first, second).fails("pull request 2 did not show", "exit-code=4")
 
     def test_a_plan_that_does_more_needs_another_approval(self) -> None:
         cluster = self.cluster()

@@ -55,7 +55,7 @@ class Merges(Story):
         hook.end(1)
         self.github.apply(push).fails()
         self.assert_comment(request, "Applied: `clusters/dev/", "at** `clusters/staging/", "started: `clusters/prod/")
-        self.assert_comment(request, "Its steps that are not done: ", "`remove infra2`")
+        self.assert_comment(request, "Remaining steps: ", "`remove infra2`")
         self.assertEqual([dev.members(), production.members()], [[0, 5], [0]])
 
         hook.end(0)
@@ -215,7 +215,7 @@ class Merges(Story):
         hook.end(0)
         (learner,) = (it for it in dev.etcdctl("member", "list").splitlines() if "infra5" in it)
         dev.etcdctl("member", "remove", learner.split(",")[0])
-        self.github.apply(self.repository.push()).fails("its apply has failed in another run")
+        self.github.apply(self.repository.push()).fails("its apply failed in another run")
         self.github.apply(push).passes("it differs from its file")
         self.assertEqual([dev.members(), staging.members(), production.members()], [[0], [0, 1, 3], [0, 5]])
         self.assertNotIn("Stopped", self.repository.comment(request))

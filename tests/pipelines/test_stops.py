@@ -37,7 +37,7 @@ class Stops(Story):
 
         self.github.action = ACTION
         self.repair(staging)
-        self.github.apply(self.repository.push()).fails("#1 waits for a person", '"Run workflow" for `apply.yml`')
+        self.github.apply(self.repository.push()).fails("#1 needs a manual decision", '"Run workflow" for `apply.yml`')
         self.assertEqual(production.members(), [0])
         self.github.resume().passes()
         self.assertEqual(production.members(), [0, 5])
@@ -47,7 +47,7 @@ class Stops(Story):
         staging, production = self.two_clusters(voters=3)
         self.gitlab.apply(self.repository.merge(self.fail_in_staging(staging, production))).fails()
         self.repair(staging)
-        self.gitlab.apply(self.repository.push()).fails("!1 waits for a person", "with the input `resume`")
+        self.gitlab.apply(self.repository.push()).fails("!1 needs a manual decision", "with the input `resume`")
         self.assertEqual(production.members(), [0])
         self.gitlab.manual(resume="true").passes()
         self.assertEqual(production.members(), [0, 5])
@@ -70,7 +70,7 @@ class Stops(Story):
         staging.file.write_text(f"{before}# Taken out again.\n")
         revert = self.reviewed("revert")
         self.assert_comment(revert, "Held back by #1.")
-        self.github.apply(self.repository.merge(revert)).fails("#1 waits for a person")
+        self.github.apply(self.repository.merge(revert)).fails("#1 needs a manual decision")
         self.assertEqual([staging.members(), production.members()], [[0, 1, 2], [0]])
 
     def test_a_misspelt_path_releases_nothing(self) -> None:

@@ -32,7 +32,7 @@ const SITUATIONS: [(&str, &str, &str); 9] = [
     ),
     (FALLEN, "replace it first", "file m1 m2 m3 m4 m5 m6 version=3.5\napply --replace m2"),
     (UNCONVERTED, "on its host with etcd 3.6", "reboot 2\napply --restart m2"),
-    (UNCONVERTED, "to call the downgrade off", "file m1 m2 m3 version=3.6\napply --restart m2"),
+    (UNCONVERTED, "to cancel the downgrade", "file m1 m2 m3 version=3.6\napply --restart m2"),
     (
         "cluster m1 m2 m3 version=3.6 hooks=install\nfill 1\nfile m1 m2 m3 version=3.7\napply",
         "if the cluster is out of space",
@@ -50,7 +50,7 @@ const SITUATIONS: [(&str, &str, &str); 9] = [
     ),
     (
         "cluster m1 m2 m3 version=3.6 hooks=drain\napply --restart m2 ! kill after beforeStop 1\nvanish 1\ncrash 2\nrecover",
-        "run `afterStart` for it by hand",
+        "run `afterStart` for it manually",
         "file m2 m3 m4 version=3.6\napply",
     ),
 ];

@@ -27,7 +27,7 @@ apply ! fail after install 1",
 
 #[test]
 fn a_member_that_goes_down_unasked_is_named() {
-    for (fault, words) in [("crash", "m3 is down"), ("reboot", "m3 has crashed or was restarted")] {
+    for (fault, words) in [("crash", "m3 is down"), ("reboot", "m3 crashed or was restarted")] {
         let (output, told) = last_output(&format!(
             "cluster m1 m2 m3 m4 m5 version=3.6\napply --restart m2 ! {fault} 3 after job 1"
         ));

@@ -37,7 +37,7 @@ fn a_dead_member_gets_no_older_etcd_until_its_data_is_known_to_be_converted() {
          crash 1\n\
          apply --downgrade --restart m1",
     );
-    assert!(printed.contains("E0215") && !printed.contains("running the hook"), "{printed}");
+    assert!(printed.contains("E0215") && !printed.contains("running the "), "{printed}");
 }
 
 #[test]

@@ -28,7 +28,11 @@ fn the_only_voter_moves_although_its_stop_outlasts_the_lock() {
 fn without_a_quorum_a_restart_only_starts_members() {
     let two_down = "cluster m1 m2 m3\ncrash 2\ncrash 3";
     ends(&format!("{two_down}\napply --restart m2"), Exit::Done, "plan: start m2\n");
-    ends(&format!("{two_down}\napply --restart all"), Exit::Done, "m1 runs, and is not restarted");
+    ends(
+        &format!("{two_down}\napply --restart all"),
+        Exit::Done,
+        "m1 is running, and is not restarted",
+    );
     ends(&format!("{two_down}\noff 3\napply --restart all"), Exit::Done, "plan: start m2\n");
     let life = ends(&format!("{two_down}\ncrash 1\napply --restart all"), Exit::Done, "start m1");
     assert!(life.world.hosts.values().all(|host| host.leader().is_some()));

@@ -121,7 +121,8 @@ impl FailedJoin {
         }
         let Some(answer) = self.removed.take() else { return Ok(Some(remove)) };
         answer?;
-        Err(Finding::not_yet(code::NO_EFFECT_YET, format!("{remove} has no effect yet")).into())
+        Err(Finding::not_yet(code::NO_EFFECT_YET, format!("{remove} has not taken effect yet"))
+            .into())
     }
 
     fn was_removed(&self, plan: &Plan) -> Finding {
@@ -146,7 +147,7 @@ impl FailedJoin {
         Some(match self.stopped.as_ref()? {
             Ok(()) if is_by_hand => "to stop its process, run the script above".to_owned(),
             Ok(()) => "its process was stopped".to_owned(),
-            Err(error) => format!("its process may still run: {}", error.message.as_str()),
+            Err(error) => format!("its process may still be running: {}", error.message.as_str()),
         })
     }
 

@@ -53,7 +53,7 @@ impl Run<'_> {
         let runs = member.and_then(|member| member.version);
         if was_started && planned.zip(runs).is_some_and(|(planned, runs)| planned != runs) {
             return Some(
-                "it runs another version: install the etcd of the file there, then run it again",
+                "it runs a different version: install the file's etcd version there, then run it again",
             );
         }
         match member.map(|member| member.health) {
@@ -67,12 +67,12 @@ impl Run<'_> {
                 "no peer reaches it: find the cause in its log, or a firewall on its peer port, then run it again",
             ),
             Some(Health::Leaderless | Health::Unknown) if was_started && !has_help => {
-                Some("its etcd does not serve: find the cause in its log, then run it again")
+                Some("its etcd is not serving: find the cause in its log, then run it again")
             }
             None if was_started => {
                 Some("its etcd does not answer: find the cause in its log, then run it again")
             }
-            Some(_) | None => (!has_help).then_some("if the cause has passed, run it again"),
+            Some(_) | None => (!has_help).then_some("if the problem is resolved, run it again"),
         }
     }
 

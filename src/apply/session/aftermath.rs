@@ -59,11 +59,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 return Some(format!("{now} is down"));
             }
             (!is_same_process(then, now))
-                .then(|| format!("{now} has crashed or was restarted, and runs in a new process"))
+                .then(|| format!("{now} crashed or was restarted, and is running as a new process"))
         };
         let members = self.history.members_at_start.iter().flatten().filter(is_left_running);
         let lines: Vec<_> = members.filter_map(went_down).collect();
-        let finding = Finding::warning("W0428", "a member went down that no step has stopped");
+        let finding = Finding::warning("W0428", "a member went down unexpectedly");
         (!lines.is_empty()).then(|| finding.details(lines).detail("etcd's log shows the cause"))
     }
 }

@@ -95,7 +95,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         for (paused, result) in all.iter().zip(results) {
             let Some(Err(why)) = result else { continue };
             let message = format!("the API server on `{}` was not stopped", paused.host);
-            self.show_and_journal(format!("{message}, and the recovery goes on"))?;
+            self.show_and_journal(format!("{message}, and the recovery continues"))?;
             let warning =
                 Finding::warning("W0572", message).detail(why.message).details(why.details);
             let restart = paused.server.restart_command("kube-apiserver*");
@@ -281,6 +281,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         finding
             .detail("it was ready earlier in this change, so no other member is taken down")
             .help("if the change has broken it, undo the change in the file, and apply that")
-            .help("to continue without it, move its manifest out of the kubelet's folder")
+            .help("to continue without it, move its manifest out of the kubelet's directory")
     }
 }

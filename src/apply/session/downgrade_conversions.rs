@@ -44,7 +44,7 @@ impl Conversions {
         Some(
             Finding::refusal("E0215", message)
                 .help(go_on)
-                .help(format!("to call the downgrade off: {call_off}")),
+                .help(format!("to cancel the downgrade: {call_off}")),
         )
     }
 }

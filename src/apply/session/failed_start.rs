@@ -67,7 +67,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return None;
         }
         let member = &start.job.member;
-        let mut exit = Finding::error("E0529", format!("{member} has exited after its start"));
+        let mut exit = Finding::error("E0529", format!("{member} exited after starting"));
         let help = if fault.needs_replacement() && !start.job.is_new() {
             Hint::replace_if_lost(member)
         } else if !fault.repairs.is_empty() && fault.cause != Cause::Unknown {

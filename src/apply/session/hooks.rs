@@ -73,7 +73,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         returned?;
         // Every step may be done, but then the run is not.
         if is_complete && let Some(member) = overdue {
-            let message = format!("the hook `afterStart` has not run for {member}");
+            let message = format!("the `afterStart` hook has not run for {member}");
             return Err(
                 Finding::error(code::HOOK_FAILED, message).help("run the same command again")
             );
@@ -141,7 +141,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.record_intent().await?;
         }
         Box::pin(self.confirm_lock()).await?;
-        let line = Text::from(format!("running the hook `{hook}` for {member}"));
+        let line = Text::from(format!("running the `{hook}` hook for {member}"));
         self.backend.write_journal(JournalLine::Remark(line.as_str()))?;
         self.operator.show(Event::Output(&line));
         self.history.has_acted = true;

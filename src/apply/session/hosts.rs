@@ -61,7 +61,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             ));
             return Ok(());
         }
-        Err(Finding::error("E0426", format!("{} has to be done by hand", action.doing()))
+        Err(Finding::error("E0426", format!("{} has to be done manually", action.doing()))
             .detail("the cluster cannot show whether this step is done")
             .help(format!("run the script above on `{}`", script.host))
             .help("to confirm it and continue: run the same command again, on a terminal"))

@@ -119,7 +119,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             let finding = Finding::error(
                 "E0429",
-                format!("cannot record that the hook `install` runs for {member}"),
+                format!("cannot record that the `install` hook runs for {member}"),
             );
             return Err(finding
                 .detail(why)

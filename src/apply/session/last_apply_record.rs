@@ -201,7 +201,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         };
         match written {
             Err(lost) if lost.code == code::LOST_LOCK => return Err(lost),
-            Err(finding) => self.say_unrecorded("how far this apply has come", &finding),
+            Err(finding) => self.say_unrecorded("the progress of this apply", &finding),
             Ok(()) => {}
         }
         self.confirm_lock().await
@@ -215,7 +215,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 deferred::flush(&*self.etcd, &self.progress.seen).await.map_err(key_unavailable)
             && why.code != code::ALARM_BLOCKS_WRITE
         {
-            self.say_unrecorded("what has waited on this machine", &why);
+            self.say_unrecorded("the updates queued on this machine", &why);
         }
     }
 

@@ -53,8 +53,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.operator.show(Event::Wait(&[]));
         let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
         let copied = self.backend.hosts().copy_ahead(&job, &mut on_progress).await;
-        let aftermath =
-            format!("{member} still runs on its old host, and the next run continues the copy");
+        let aftermath = format!(
+            "{member} is still running on its old host, and the next run continues the copy"
+        );
         self.show_and_journal(copied.map_err(|failed| failed.detail(aftermath))?)
     }
 

@@ -160,9 +160,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 Ok(now) if now.as_ref() == Some(old) => "has not begun to shut down",
                 Ok(_) => {
                     self.history.last_start = Some(LastStarted::new(job.clone(), self.now()));
-                    "has booted again"
+                    "has rebooted"
                 }
-                Err(_) => "is down, or takes no login",
+                Err(_) => "is down, or is not accepting logins",
             };
             failure.details.push(format!("`{}` {state}", job.place().host).into());
         }
@@ -241,7 +241,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
         Err(Finding::refusal(code::REBOOT_UNRECORDED, "the cluster cannot record a reboot")
             .detail("without that record, a second run would reboot the host again")
-            .help("once the cluster takes writes from this user, run the same command again"))
+            .help("once the cluster accepts writes from this user, run the same command again"))
     }
 
     async fn reboot_by_hand(&mut self, job: &Job) -> Result<(), Finding> {

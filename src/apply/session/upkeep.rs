@@ -88,7 +88,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Ok(());
         };
         self.show_and_journal(format!(
-            "the database of {member} now has {size}, with {in_use} in use"
+            "the database of {member} is now {size}, with {in_use} in use"
         ))
     }
 }

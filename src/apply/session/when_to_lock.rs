@@ -101,7 +101,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if no_lock.code == code::NO_LOCK && self.etcd.look().await.is_ok_and(lacks_members) {
             let helps = [
                 "start the members that are down: a majority brings the cluster back",
-                "if the cause has passed, run it again",
+                "if the problem is resolved, run it again",
             ];
             no_lock.help.splice(0..0, helps.map(Into::into));
         }

@@ -17,9 +17,10 @@ pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Install
     }
     let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
     let found = found.map_err(|why| {
-        let message = "it is unknown whether the hook `install` has left another etcd on a host";
+        let message =
+            "it is unknown whether the `install` hook has left a different etcd version on a host";
         Finding::warning(code::UNTRIED_INSTALL, message)
-            .detail(format!("the keys below `{PREFIX}` cannot be read: {why}"))
+            .detail(format!("the keys under `{PREFIX}` cannot be read: {why}"))
     })?;
     let records = found.into_iter().filter_map(|(key, value)| {
         Some((key.strip_prefix(PREFIX)?.to_owned(), serde_json::from_slice(&value).ok()?))

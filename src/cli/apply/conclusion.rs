@@ -48,7 +48,7 @@ pub(super) fn conclude(
     // The cluster shows that a member has stopped, but only its host shows that it stays down.
     let is_by_hand = plan.steps.iter().any(|step| step.by == Performer::Hand);
     let if_destroyed = if is_by_hand {
-        "is stopped. It is disabled only if no script has said that a member may start again"
+        "is stopped. It is disabled only if no script reported that a member may start again"
     } else {
         "is stopped and disabled"
     };
@@ -96,7 +96,7 @@ pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
         (Some(Shortfall::NewAlarm), _) => "a new alarm blocks all writes",
         (_, Some(Disturbance::NoSpace)) => "the NOSPACE alarm still blocks writes",
         (_, Some(_)) => "the CORRUPT alarm still blocks writes",
-        (Some(Shortfall::OtherVersion), None) => "a member runs another version of etcd",
+        (Some(Shortfall::OtherVersion), None) => "a member runs a different version of etcd",
         (Some(Shortfall::OtherClientUrls), None) => "a member differs from the file",
         (Some(Shortfall::Unhealthy), None) => "the cluster is not healthy",
         (None, None) => return None,
@@ -112,7 +112,7 @@ fn say_how_to_continue(
     console: Console,
 ) {
     let (done, all) = (progress.done, progress.steps.len());
-    let standing = state(plan, standing, "may still run");
+    let standing = state(plan, standing, "may still be running");
     let left = if done < all { " Left:" } else { "" };
     console.note(format!("Stopped after {done} of {all} steps. {standing}.{left}"));
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
@@ -135,7 +135,7 @@ fn say_how_to_continue(
             format!("If etcd does not start on its data, recover without that member: `{recover}`")
         } else {
             let recover = recover(&[]);
-            format!("If etcd finds its database damaged, move `member/snap/db` to another folder. This command then uses the WAL or another member, or asks for a backup: `{recover}`")
+            format!("If etcd finds its database damaged, move `member/snap/db` to another directory. This command then uses the WAL or another member, or asks for a backup: `{recover}`")
         });
     }
 }

@@ -38,10 +38,10 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
             "`--yes` does not confirm that a member is lost",
         )
         .details(unconfirmed().map(unseen))
-        .help(format!("if these members are gone for good, pass `{flags}`")));
+        .help(format!("if these members are gone permanently, pass `{flags}`")));
     }
     for lost in unconfirmed() {
-        ask(&[unseen(lost)], "If it is gone for good,", &[lost], console)?;
+        ask(&[unseen(lost)], "If it is gone permanently,", &[lost], console)?;
     }
     confirm_all([plan].into_iter(), args, console)
 }
@@ -127,7 +127,7 @@ fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<
             format!("cancelled: this plan destroys `{cluster}`, not `{name}`; nothing was changed"),
         )),
         None if console.can_ask => ask(
-            &[format!("This stops every member of `{cluster}` for good.")],
+            &[format!("This permanently stops every member of `{cluster}`.")],
             "To continue,",
             &[cluster],
             console,

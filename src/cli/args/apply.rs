@@ -17,7 +17,7 @@ use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
   etcdplan apply prod.plan.json              apply a saved plan
   etcdplan apply -f prod.yaml                create a plan, confirm it, and apply it
   etcdplan apply -f prod.yaml --until s3     stop after the third step
-  etcdplan apply -f staging -f prod          apply two folders, and stop at the first cluster that is not well
+  etcdplan apply -f staging -f prod          apply two directories, and stop at the first cluster that is not healthy
 
 Ctrl-C stops after the current step. Run the same command again to continue.
 Exit codes: 0 done, 1 error, 3 refused, 4 stale or unexpected plan, 5 stopped before the end"))]

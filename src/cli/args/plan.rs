@@ -52,7 +52,7 @@ pub(in crate::cli) struct Plan {
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub output: Output,
-    /// Exit with code 2 if the plan contains changes, or if an unfinished apply has left work
+    /// Exit with code 2 if the plan contains changes, or if an unfinished apply left work pending
     #[arg(long)]
     pub detailed_exitcode: bool,
     /// Plan from a recording made by `observe`, instead of contacting the cluster

@@ -59,7 +59,7 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
             "E0497",
             format!("there is no backup in {}", code(path.display())),
         )
-        .help("if the backups are in a subfolder, or have unusual names, name the files"));
+        .help("if the backups are in a subdirectory, or have unusual names, name the files"));
     }
     Ok(newest.into_values().collect())
 }
@@ -90,7 +90,7 @@ impl BackupFile {
         if taken_at > now + CLOCK_SKEW {
             let message = format!("{file} is dated in the future: {}", date(taken_at));
             return Err(Finding::error("E0498", message)
-                .help("correct the clock, and move that file to another folder"));
+                .help("correct the clock, and move that file to another directory"));
         }
         let seconds = u64::try_from(now.saturating_sub(taken_at)).unwrap_or_default();
         if seconds <= limit.0.as_secs() {
@@ -103,7 +103,7 @@ impl BackupFile {
             ))
             .help("take a backup, and check the job that should have taken one")
             .help(
-                "if that cluster is gone, or has a new id, move its old backups to another folder",
+                "if that cluster is gone, or has a new id, move its old backups to another directory",
             ))
     }
 }

@@ -85,7 +85,7 @@ impl Forecast {
         let lines: Vec<_> =
             self.lines.iter().take(LISTED).map(|(_, line)| line.clone()).chain(more).collect();
         (!lines.is_empty()).then(|| {
-            alert("IMPORTANT", &["**What waits in the rollout**".to_owned(), lines.join("\n")])
+            alert("IMPORTANT", &["**Pending in the rollout**".to_owned(), lines.join("\n")])
         })
     }
 
@@ -107,7 +107,7 @@ impl Forecast {
         let is_running = comments.flat_map(Request::comments).any(Comment::is_being_applied);
         let is_stopped = target.open_reviews().any(|review| review.stop_age.is_some());
         let included = format!(
-            "the plan here includes the change of {requests}, which may still wait. If this {} undoes a part of that change, plan again after its rollout",
+            "the plan here includes the change of {requests}, which may still be pending. If this {} undoes a part of that change, plan again after its rollout",
             job.noun
         );
         match verdict {

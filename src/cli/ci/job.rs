@@ -155,7 +155,7 @@ impl Job {
 
     pub(super) fn fail_with(&self, finding: &Finding) {
         let message =
-            format!("The job has failed: {}", span(&finding.message.as_str().replace('`', "'")));
+            format!("The job failed: {}", span(&finding.message.as_str().replace('`', "'")));
         self.annotate("error", &message);
         self.summarize(&message);
     }
@@ -200,7 +200,7 @@ impl Job {
 }
 
 fn failed(call: &str) -> Finding {
-    Finding::error("E0010", format!("the call `{call}` to git or the forge has failed"))
+    Finding::error("E0010", format!("the call `{call}` to git, GitHub or GitLab failed"))
         .detail("the job can be re-run once that answers again")
 }
 

@@ -38,7 +38,7 @@ impl Planned<'_> {
 
 pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
     let number =
-        job.request.ok_or_else(|| Finding::error(code::USAGE, "the event names no request"))?;
+        job.request.ok_or_else(|| Finding::error(code::USAGE, "the event has no pull request"))?;
     let fleet = Fleet::in_order(&args.file, args.recursive);
     let planned = fleet
         .as_ref()
@@ -120,7 +120,7 @@ fn check_queue(
     };
     Ok(named(planned.own().filter(is_unshown)).map(|files| {
         let words = format!(
-            "In the queue, {files} would get a change that the comment of {} {number} has not shown. Once the requests before it are merged, update its branch, and review the new plan.",
+            "In the queue, {files} would get a change that the comment of {} {number} did not show. Once the pull requests ahead of it are merged, update its branch, and review the new plan.",
             job.noun
         );
         (words, Exit::Stale)

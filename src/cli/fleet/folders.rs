@@ -53,13 +53,13 @@ impl Listing {
             let named = |folder: &&PathBuf| format!("{} was not searched", code(folder.display()));
             warning = warning
                 .details(folders.iter().map(named))
-                .help("to include subfolders: `--recursive`");
+                .help("to include subdirectories: `--recursive`");
         }
         if !links.is_empty() {
             let named = |link: &&PathBuf| format!("{} is a link", code(link.display()));
             warning = warning
                 .details(links.iter().map(named))
-                .help("to include a link to a folder, name it in the command");
+                .help("to include a link to a directory, name it in the command");
         }
         (!warning.details.is_empty()).then_some(warning)
     }

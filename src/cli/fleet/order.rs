@@ -48,18 +48,19 @@ impl Order {
         if self.position(file).is_some() {
             return Ok(());
         }
-        let message = format!("{} has no place in the order", code(file.path.display()));
+        let message = format!("{} is missing from the rollout order", code(file.path.display()));
         let here = resolved(".".as_ref());
         let order = code(self.file.strip_prefix(here).unwrap_or(&self.file).display());
-        Err(Finding::error("E0143", message).help(format!("add the file or its folder to {order}")))
+        Err(Finding::error("E0143", message)
+            .help(format!("add the file or its directory to {order}")))
     }
 
     /// Sorted by name, `prod` comes before `staging`.
     pub(super) fn is_missing(folder: &Path) -> Finding {
         let message =
-            format!("the order of the subfolders of {} is unknown", code(folder.display()));
+            format!("the order of the subdirectories of {} is unknown", code(folder.display()));
         let file = code(folder.join(NAME).display());
         Finding::error("E0143", message)
-            .help(format!("list them in {file}, one on each line, or name each of them in turn"))
+            .help(format!("list them in {file}, one per line, or name each of them in turn"))
     }
 }

@@ -100,7 +100,7 @@ impl Container {
         let usual = ["", "default", "unix:///run/docker.sock", "unix:///var/run/docker.sock"];
         for name in selectors {
             if self.outside.text(name).is_some_and(|value| !usual.contains(&value.as_str())) {
-                return Err(format!("`{name}` selects a remote engine, or another than root's"));
+                return Err(format!("`{name}` selects a remote engine, or one other than root's"));
             }
         }
         let is_valid = self.image.starts_with(|c: char| c.is_ascii_alphanumeric())

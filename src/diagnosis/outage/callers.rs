@@ -55,8 +55,10 @@ impl Outage<'_> {
         Finding::problem("W0790", format!("members of another cluster are calling {names}"))
             .details(lines)
             .detail(whereabouts)
-            .detail("with a quorum of its own, that cluster takes writes that this one never gets")
-            .help(stop.say("stop etcd for good").at("each of its hosts"))
+            .detail(
+                "with a quorum of its own, that cluster accepts writes that this one never gets",
+            )
+            .help(stop.say("stop etcd permanently").at("each of its hosts"))
             .help(format!(
                 "if that cluster is meant to run, remove the address of {names} from its members"
             ))

@@ -76,18 +76,17 @@ impl Fault {
             Cause::Removed => format!("{was} removed from the cluster, and must stay down"),
             Cause::OldData => format!("{was} added again, but {has} the data of a removed member"),
             Cause::OtherCluster => format!("belong{s} to another cluster, and must stay down"),
-            Cause::OwnCluster => format!("{was} added, but {has} begun {its} own cluster"),
+            Cause::OwnCluster => format!("{was} added, but {has} started {its} own cluster"),
             Cause::CopiedData => format!("{has} a copy of the data of another member"),
-            Cause::EmptyData => format!("{has} begun again on an empty disk, and must not vote"),
+            Cause::EmptyData => format!("{has} come back on an empty disk, and must not vote"),
             Cause::NotJoined => format!("{was} added, but {has} not joined"),
             Cause::NotAdded => format!("cannot join, because the member list lacks {its} address"),
             Cause::OtherAddress => format!("{has} another address in the member list"),
-            Cause::UnseenHost => format!(
-                "{is} down, and ssh does not get to the host{}",
-                if is_one { "" } else { "s" }
-            ),
-            Cause::Network if self.runs => format!("run{s}, but {is} cut off by the network"),
-            cause if self.runs => format!("run{s}, but cannot serve, {}", because(cause)),
+            Cause::UnseenHost => {
+                format!("{is} down, and ssh cannot reach the host{}", if is_one { "" } else { "s" })
+            }
+            Cause::Network if self.runs => format!("{is} running, but {is} cut off by the network"),
+            cause if self.runs => format!("{is} running, but cannot serve, {}", because(cause)),
             cause => format!("cannot start, {}", because(cause)),
         };
         format!("{names} {what}")

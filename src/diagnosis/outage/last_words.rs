@@ -26,8 +26,10 @@ pub(super) fn describe_last_exit(facts: &HostFacts, last: &LastStart, cause: Cau
         last_errors(log).next().filter(|_| cause == Cause::Unknown || *state == RunState::Failed)
     });
     let what = match state {
-        RunState::Running if message.is_some() => "runs, and has logged".to_owned(),
-        RunState::Running if cause == Cause::Unknown => "runs, and has logged no error".to_owned(),
+        RunState::Running if message.is_some() => "is running, and has logged".to_owned(),
+        RunState::Running if cause == Cause::Unknown => {
+            "is running, and has logged no error".to_owned()
+        }
         RunState::Running | RunState::Suspended | RunState::Paused => return Vec::new(),
         RunState::Stopped if message.is_none() => "was stopped".to_owned(),
         RunState::Stopped | RunState::Failed => "failed".to_owned(),

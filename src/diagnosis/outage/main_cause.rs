@@ -70,7 +70,7 @@ impl MemberOnHost<'_> {
         }
         let path = &self.facts.data.path;
         let evidence = format!(
-            "process {pid} was started by hand, outside of `{supervisor}`, and uses `{path}`"
+            "process {pid} was started manually, outside of `{supervisor}`, and uses `{path}`"
         );
         let fault = Fault::new(Cause::RunByHand, vec![self.at_host(&evidence)])
             .repaired_by(Hint::new("stop the process").run_on_host(format!("sudo kill {pid}")));
@@ -112,7 +112,7 @@ impl MemberOnHost<'_> {
         if self.last_start.is_database_damaged {
             let finding = Finding::refusal("E0512", self.at_host("its database is damaged"))
                 .detail(format!(
-                    "`{}/member/snap/db` has no valid header, or is cut short",
+                    "`{}/member/snap/db` has no valid header, or is truncated",
                     facts.data.path
                 ));
             found.insert(0, Obstacle { cause: Cause::DamagedData, finding });
@@ -275,7 +275,7 @@ impl MemberOnHost<'_> {
     fn open_files_fault(&self) -> Option<Fault> {
         let OpenFiles { open, limit } = self.last_start.open_files?;
         let evidence =
-            format!("etcd has {open} of {limit} files open, and takes no new connection");
+            format!("etcd has {open} of {limit} files open, and accepts no new connections");
         let fault = Fault::new(Cause::OpenFiles, vec![self.at_host(&evidence)]);
         lacks_files(open, limit).then(|| fault.repaired_by(clients_hint()).repaired_by(FILES_HELP))
     }
@@ -375,7 +375,7 @@ impl MemberOnHost<'_> {
                 "make the names in the peer URLs resolve on every host, in DNS or in `/etc/hosts`",
             ),
             Cause::Memory => Some("give etcd more memory, or raise its limit"),
-            Cause::FullDisk => Some("make room for etcd's data, or mount a larger disk"),
+            Cause::FullDisk => Some("free up space for etcd's data, or mount a larger disk"),
             _ => Some("correct that on the host, unless somebody already has"),
         };
         let repairs = repair.map(Text::from).into_iter().collect();

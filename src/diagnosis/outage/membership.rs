@@ -192,7 +192,7 @@ impl Outage<'_> {
         let (place, url) =
             named.filter(|_| is_even && !self.file.exists).find(|(_, url)| !is_read(url))?;
         let message = format!(
-            "the settings of {} also name `{url}`, which is no member, and whose host was not read",
+            "the settings of {} also name `{url}`, which is not a member, and whose host was not read",
             place.name
         );
         Finding::warning("W0734", message)

@@ -54,7 +54,7 @@ impl Outage<'_> {
                 Finding::problem("W0732", format!("the disk of {} is nearly full", listed(names)))
                     .details(lines.iter().map(Text::as_str))
                     .detail("etcd exits when it cannot write")
-                    .help("make room for etcd's data, or mount a larger disk");
+                    .help("free up space for etcd's data, or mount a larger disk");
             findings.push(finding);
         }
         findings
@@ -73,8 +73,10 @@ impl Outage<'_> {
             .first()
             .filter(|_| !is_open(place) && self.places.iter().any(is_open))?;
         let to = place.member.as_ref()?.client_urls.first()?.authority();
-        let message =
-            format!("{} runs, but a firewall or the network may keep its clients out", place.name);
+        let message = format!(
+            "{} is running, but a firewall or the network may keep its clients out",
+            place.name
+        );
         Finding::problem("W0733", message)
             .detail(format!(
                 "its peers cannot connect to `{to}` ({how}), although they reach other client ports"

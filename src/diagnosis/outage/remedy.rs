@@ -81,7 +81,7 @@ impl<'a> Remedies<'a> {
             let mut incident = self.described(&group)?;
             if self.outage.is_contested && incident.cause == Cause::OtherCluster {
                 incident.finding = incident.finding
-                    .detail("most hosts have that id, so the cluster that answers may be the one that was restored by hand")
+                    .detail("most hosts have that id, so the cluster that answers may be the one that was restored manually")
                     .help("set `cluster.id` in the topology file to the id of the correct cluster");
             } else {
                 incident.finding.help = by_hand(&group);

@@ -82,7 +82,7 @@ impl Traces<'_> {
         };
         let loss =
             match run.plan.findings.iter().any(|it| code::BACK_TO_BACKUP.contains(&&*it.code)) {
-                _ if run.plan.purpose() == Purpose::Destroy => "stops the cluster for good",
+                _ if run.plan.purpose() == Purpose::Destroy => "stops the cluster permanently",
                 _ if run.is_past_return() => "loses no more data",
                 true => "loses all writes after the backup",
                 false if run.plan.is_recovery() => {

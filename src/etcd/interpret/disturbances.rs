@@ -30,7 +30,7 @@ impl ClusterView<'_> {
 
     fn alarm(&self, alarm: &str, seen: &Observation) -> Option<String> {
         let unknown = || {
-            "an unnamed member (etcd may show which one only to users with the role `root`)"
+            "an unnamed member (etcd may show which one only to users with the `root` role)"
                 .to_owned()
         };
         let members = self.raised_for(alarm);

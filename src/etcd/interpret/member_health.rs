@@ -169,7 +169,7 @@ impl ClusterView<'_> {
             Health::Leaderless if self.is_apart_from_leader(listed) => self.why_apart(listed),
             Health::Leaderless if self.has_leader(listed) => self.why_no_read(listed),
             Health::Leaderless if self.leader.is_some() => {
-                let guess = "it may be cut off by the network, or its disk may hang";
+                let guess = "it may be cut off by the network, or its disk may be hung";
                 format!("it has lost contact with the leader: {guess}{}", self.disk_stall(listed))
             }
             Health::Leaderless => "it answers, but has no leader".into(),
@@ -184,7 +184,7 @@ impl ClusterView<'_> {
             Health::Dead => format!("{}; no other member is connected to it", endpoint_errors()),
             Health::Unknown if self.is_heard_of(listed) && !is_stalled => {
                 endpoint_errors()
-                    + "; it may still run: a peer is connected to it, or one of its ports is open"
+                    + "; it may still be running: a peer is connected to it, or one of its ports is open"
             }
             Health::Unknown if is_stalled && listed.is_learner && self.has_got_snapshot(listed) => {
                 format!("{}; {STALL}", endpoint_errors())

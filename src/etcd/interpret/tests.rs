@@ -349,7 +349,7 @@ fn what_disturbs() {
         (
             |all| one(all, 3).status.errors = vec!["alarm:CORRUPT ".to_owned()],
             Disturbance::Inconsistent,
-            "the alarm is active for an unnamed member (etcd may show which one only to users with the role `root`)",
+            "the alarm is active for an unnamed member (etcd may show which one only to users with the `root` role)",
         ),
         (
             |all| {

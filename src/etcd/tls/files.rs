@@ -61,7 +61,7 @@ impl PemFiles {
         if secret.public_key().is_some_and(|public| public.as_ref() != own.public_key().raw) {
             let files = format!("`{}` and `{}`", certificate.display(), key.display());
             return Err(Finding::error("E0452", format!("cannot use {files} together"))
-                .detail("the certificate is for another key")
+                .detail("the certificate is for a different key")
                 .help("name the certificate and the key that belong together"));
         }
         Ok(CertifiedKey::new(chain, secret))
@@ -124,7 +124,7 @@ fn unusable(file: &Path, error: impl Display) -> Finding {
     if file.exists() {
         return finding;
     }
-    finding
-        .help("if the path comes from a topology file, it is relative to that file")
-        .help("if the path comes from a saved plan, apply the plan in the folder where it was made")
+    finding.help("if the path comes from a topology file, it is relative to that file").help(
+        "if the path comes from a saved plan, apply the plan in the directory where it was made",
+    )
 }

@@ -92,7 +92,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
             _,
         ) => ("is not valid now", renew.as_str()),
         (Reason::NotValidForName | Reason::NotValidForNameContext { .. }, _) => (
-            "is for another name",
+            "is for a different name",
             "use a name or address that the certificate has, or add this endpoint's host to the certificate",
         ),
         (Reason::InvalidPurpose | Reason::InvalidPurposeContext { .. }, _) => {

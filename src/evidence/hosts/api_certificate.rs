@@ -51,7 +51,7 @@ impl HostFacts {
         let path = self.api_certificate()?;
         let own = match self.readiness.files.get(path)? {
             FileState::Certificate(own) => own,
-            FileState::Missing => return Some("is not there".to_owned()),
+            FileState::Missing => return Some("is missing".to_owned()),
             _ => return Some("has no certificate".to_owned()),
         };
         // Without a CA file, etcd asks for no certificate.

@@ -65,7 +65,7 @@ impl ApiServer {
             code::API_SERVER_STOPPED,
             format!("the API server on `{host}` is still stopped"),
         )
-        .detail("a recovery has stopped it, and starts it if you continue with the same plan")
+        .detail("a recovery stopped it, and starts it if you continue with the same plan")
         .help(format!("or start it on that host, once its member serves: `{command}`"))
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn outline(job: &Job, host: &Host) -> Vec<Text> {
         Op::PutAside { .. } => vec![
             KEEP_DOWN.to_owned(),
             format!(
-                "Rename the folder `member` in {data}, and any WAL directory. Nothing is deleted."
+                "Rename the directory `member` in {data}, and any WAL directory. Nothing is deleted."
             ),
         ],
         Op::MoveData { from, .. } => vec![

@@ -115,7 +115,7 @@ impl Gateway {
             return Err(Finding { severity: Severity::Error, ..no_tunnel(failures) });
         }
         Err(with_way_out(
-            Finding::error(code::NO_CERTIFICATE, "no host gives a client certificate")
+            Finding::error(code::NO_CERTIFICATE, "no host provides a client certificate")
                 .with_causes(failures),
         ))
     }

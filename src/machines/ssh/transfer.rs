@@ -102,7 +102,7 @@ impl SshDriver {
         let mut transfer = self.transfer(job).await?;
         let was_placed = transfer.target.has_data();
         let what = if was_placed && !transfer.source.has_data() {
-            "an earlier run has sent the data".to_owned()
+            "an earlier run sent the data".to_owned()
         } else {
             let list = "lock_host\nkeep_down\nlist_source";
             let sent = transfer.pass(list, &Meter::new(on_progress)).await;
@@ -194,7 +194,7 @@ impl End<'_> {
 
 pub(in crate::machines) fn cannot_copy(job: &Job) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
-    Finding::error("E0530", format!("the copy of the data of {member} has failed on `{host}`"))
+    Finding::error("E0530", format!("the copy of the data of {member} failed on `{host}`"))
 }
 
 /// The error once the new host may have the data. The member must not start on its old host then, because two

@@ -113,12 +113,12 @@ impl SshTunnels {
             Err(why) => why,
         };
         let Some((other, stream)) = self.detour(&host, url, limit).await else {
-            let message = format!("ssh does not reach `{url}`: {}", why.message.as_str());
+            let message = format!("ssh cannot reach `{url}`: {}", why.message.as_str());
             return Err(TunnelError::Broken(Finding { message: message.into(), ..why }));
         };
         if self.known().settled.insert(host) {
             let warning =
-                Finding::warning("W0570", format!("ssh reaches `{url}` only by way of `{other}`"));
+                Finding::warning("W0570", format!("ssh reaches `{url}` only through `{other}`"));
             self.login.warn(Finding {
                 help: why.help,
                 ..warning.detail(why.message).details(why.details)

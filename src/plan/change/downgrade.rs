@@ -93,7 +93,7 @@ pub(super) fn check_moves(plan: &Plan, first: Op<'_>, untried: &Installs) -> Res
     let mut members = moves.filter_map(|change| plan.live(change));
     let Some(member) = members.find(|member| untried.of(member).is_some()) else { return Ok(()) };
     let why =
-        format!("{member} moves, and the hook `install` may have left the older etcd on its host");
+        format!("{member} moves, and the `install` hook may have left the older etcd on its host");
     Err(Disturbance::Downgrade.finding().detail(why))
 }
 

@@ -79,7 +79,7 @@ impl<'a> Pairing<'a> {
             } else {
                 let ids: Vec<_> = members.iter().map(|live| live.id.to_string()).collect();
                 let names: Vec<&str> = entries.iter().map(|wanted| &*wanted.name).collect();
-                let message = format!("the {sign} of {} fits several members", wanted.name);
+                let message = format!("the {sign} of {} matches several members", wanted.name);
                 let finding = Finding::refusal("E0204", message)
                     .detail(format!("in the file: {}", names.join(", ")))
                     .detail(format!("live: {}", ids.join(", ")))

@@ -100,7 +100,7 @@ impl Reviewer<'_> {
             (Some(server), _)
                 if self.others_of(server, member).all(|it| self.leaves_for_good(it)) =>
             {
-                format!("the API server on `{host}` loses its only member for good: {member}")
+                format!("the API server on `{host}` loses its only member permanently: {member}")
             }
             (None, Err(_) | Ok(HostFacts { supervisor: Supervisor::Kubelet(_), .. }))
                 if member.health.may_run() =>
@@ -116,8 +116,8 @@ impl Reviewer<'_> {
         }
         Some(
             finding
-                .help(format!("if `kubeadm join` has added {member} and it is to stay, add it to the file"))
-                .help("if the host is to go, take it out of the load balancer first; afterwards, delete its Node and run `kubeadm reset` there"),
+                .help(format!("if `kubeadm join` has added {member} and you want to keep it, add it to the file"))
+                .help("if you are removing the host, take it out of the load balancer first; afterwards, delete its Node and run `kubeadm reset` there"),
         )
     }
 

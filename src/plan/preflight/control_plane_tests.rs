@@ -23,7 +23,7 @@ fn an_api_server_is_named_if_it_loses_its_only_member() {
         stacked(bed, &[LOCAL])
             .assert_finds("on `10.0.0.3` is unavailable while its member is down");
     }
-    stacked(Bed::new("m1"), &[LOCAL]).assert_finds("`10.0.0.2` loses its only member for good");
+    stacked(Bed::new("m1"), &[LOCAL]).assert_finds("`10.0.0.2` loses its only member permanently");
     for bed in [Bed::restart(), Bed::new("m1")] {
         assert!(!stacked(bed, &[LOCAL, "https://10.0.0.1:2379"]).findings().contains("API"));
     }

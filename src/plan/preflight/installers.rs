@@ -110,7 +110,7 @@ impl Reviewer<'_> {
     fn of_kubespray(&self) -> Finding {
         let mut finding =
             Finding::warning("W0582", "the next run of kubespray may undo this change")
-                .detail("it sets etcd up anew from its inventory");
+                .detail("kubespray rewrites etcd's configuration from its inventory");
         let version = self.jobs.iter().find_map(|job| {
             let running = job.live.as_ref()?.version?;
             job.op().started_version(None).filter(|next| *next != running)
@@ -130,7 +130,7 @@ impl Reviewer<'_> {
         if !is_same && !self.jobs.is_empty() && !self.plan.leaves_file_out() {
             let hosts: Vec<_> = wanted.iter().map(MemberSpec::address).collect();
             finding = finding.help(format!(
-                "give the group `etcd` exactly these hosts: `{}`",
+                "give the `etcd` group exactly these hosts: `{}`",
                 hosts.join("`, `")
             ));
         }
@@ -139,7 +139,7 @@ impl Reviewer<'_> {
 
     fn of_kubeadm(&self, written: &[MemberChanges]) -> Finding {
         let mut finding = Finding::warning(code::UNDONE_BY_KUBEADM, "the next `kubeadm upgrade` may undo this change")
-            .detail("it writes the manifests anew from the ClusterConfiguration: `kubectl -n kube-system edit cm kubeadm-config`");
+            .detail("kubeadm rewrites the manifests from the ClusterConfiguration: `kubectl -n kube-system edit cm kubeadm-config`");
         let mut changes = written.iter().flat_map(|member| &member.changes);
         let image = changes.find(|change| change.key == Key::IMAGE && change.from.is_some());
         if let Some((_, tag)) = image.and_then(|change| change.to.as_ref()?.rsplit_once(':')) {

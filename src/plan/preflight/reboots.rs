@@ -39,7 +39,7 @@ impl Reviewer<'_> {
         let behind = behind.collect::<Vec<_>>().join("`, `");
         (!behind.is_empty() && !facts.boot.runs_etcdplan).then(|| {
             Finding::warning("W0562", format!("`{host}` is the jump host for `{behind}`"))
-                .detail("ssh cannot reach those hosts until it has booted again")
+                .detail("ssh cannot reach those hosts until it has rebooted")
 .details(self.plan.requires().ssh_access.tunnels.then_some("the lock will probably expire meanwhile, and `apply` will stop; run the same command again to continue"))
         })
     }

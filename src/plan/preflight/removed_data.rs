@@ -29,7 +29,7 @@ impl Reviewer<'_> {
         let name = format!("member.{}", owner.removed_suffix());
         let refusal = |problem: String| Finding::refusal("E0512", format!("`{host}`: {problem}"));
         let finding = if let Some(process) = &facts.process {
-            refusal(format!("{removed} still runs on `{path}`, as process {}", process.pid))
+            refusal(format!("{removed} is still running on `{path}`, as process {}", process.pid))
                 .help("if nobody needs that etcd, stop and disable it")
         } else if facts.data.state != DataState::Empty && facts.data.aside.contains(&name) {
             refusal(format!("the data of {removed} cannot be renamed: `{path}/{name}` exists"))

@@ -28,7 +28,7 @@ fn only_the_idle_data_of_a_removed_member_is_renamed() {
     }
     let mut bed = with_data_of(REMOVED, None);
     bed.host(4).process = bed.host(1).process.clone();
-    bed.assert_finds("still runs on `/data/m4`, as process 7");
+    bed.assert_finds("is still running on `/data/m4`, as process 7");
     let mut bed = with_data_of(REMOVED, None);
     bed.host(4).unknown_starter_hint = Some("`/etc/crontab` may start etcd".to_owned());
     assert!(bed.findings().starts_with("E0514"), "{}", bed.findings());

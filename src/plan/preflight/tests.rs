@@ -248,10 +248,10 @@ fn data_that_no_wipe_would_touch_is_refused_before_its_member_is_removed() {
 fn a_member_that_no_step_starts_is_checked_too() {
     let mut bed = Bed::restart();
     *file(bed.host(1)) = FileState::Missing;
-    assert!(bed.findings().starts_with("W0520: `10.0.0.1`: `/pki/node1.pem` is not there"));
+    assert!(bed.findings().starts_with("W0520: `10.0.0.1`: `/pki/node1.pem` is missing"));
     let mut bed = Bed::restart();
     (bed.host(1).data.state, bed.host(1).data.owner) = (DataState::Empty, None);
-    bed.assert_finds("m1 runs, and `/data/m1` does not have its data");
+    bed.assert_finds("m1 is running, but `/data/m1` does not have its data");
 }
 
 #[test]

@@ -44,7 +44,7 @@ fn members_trust_a_ca_before_it_is_used() {
         let mut bed = bed(trusted);
         bed.ask_for("ETCD_PEER_CERT_FILE", "/new.pem");
         bed.ask_for(CA, "/both");
-        let namesake = "`/old-ca` of m1 has another CA than the `CN=ca` that signed";
+        let namesake = "`/old-ca` of m1 has a different CA from the `CN=ca` that signed";
         assert_eq!(bed.findings().contains(namesake), is_refused);
         assert_eq!(bed.findings().contains("E0522"), is_refused, "{}", bed.findings());
     }

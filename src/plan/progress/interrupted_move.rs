@@ -60,7 +60,7 @@ impl Document {
 pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     let mut steps = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
     if steps.any(|step| matches!(step.op(), Op::MoveData { .. })) {
-        let with_loss = "if a host is lost since a move was interrupted: run `etcdplan recover -f FILE` with exactly the members, each on the host that has its data";
+        let with_loss = "if a host was lost after a move was interrupted: run `etcdplan recover -f FILE` with exactly the members, each on the host that has its data";
         for finding in findings.iter_mut().filter(|it| code::NO_QUORUM.contains(&&*it.code)) {
             finding.help.splice(0..0, [CONTINUE_THE_MOVE.into(), with_loss.into()]);
         }

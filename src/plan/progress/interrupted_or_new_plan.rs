@@ -196,7 +196,10 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
             let has_its_place =
                 |new: &LiveMember| new.name.is_some() && new.peer_urls == old.peer_urls;
             if !now.members.iter().any(has_its_place) {
-                left.push(format!("{old} was removed, and may still run at `{}`", old.peer_urls));
+                left.push(format!(
+                    "{old} was removed, and may still be running at `{}`",
+                    old.peer_urls
+                ));
             }
         } else if intent.reboots.0.contains_key(&old.id) {
             if !intent.reboots.is_done(old.id)
@@ -216,7 +219,7 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
     }
     let finding = Finding::warning(
         code::WORK_LEFT,
-        "the unfinished apply has left work that this plan does not do",
+        "the unfinished apply left work that this plan does not do",
     )
     .help("finish that apply first, with its own file and flags");
     (!left.is_empty()).then(|| finding.details(left))

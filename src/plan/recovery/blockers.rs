@@ -64,12 +64,10 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
         return how_to_restore_beside(roster, member, finding).into();
     }
     if let Some(overload) = live.overload() {
-        return overload
-            .help("to recover all the same: stop the members, and run this again")
-            .into();
+        return overload.help("to recover anyway: stop the members, and run this again").into();
     }
     let Some(evidence) = live.disturbances.get(&Disturbance::Election) else { return Vec::new() };
-    Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is going on, so there may be a quorum")
+    Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is in progress, so there may be a quorum")
         .detail(evidence.as_str())
         .help("run this again in a few seconds")
         .into()
@@ -127,7 +125,7 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
         };
         match entry.health() {
             Health::Unknown => finding("running members are connected to it").help(
-                "if its host is gone for good: stop the members that still run, and run this again",
+                "if its host is gone permanently: stop the members that are still running, and run this again",
             ),
             health if health.may_run() => finding("it runs"),
             _ => finding("its data still exists")
@@ -145,7 +143,7 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
         let message = format!("`{name}` is a member, but is not in the file: it may be alive");
         Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message)
             .help(format!("write `{name}` into the file until the cluster is back"))
-            .help(Hint::when("if it is gone for good").run(Flag::lost(name)))
+            .help(Hint::when("if it is gone permanently").run(Flag::lost(name)))
     })
 }
 
@@ -160,7 +158,7 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
             "`{name}` is in the file, but not in the member list of any disk: it may be alive"
         );
         look_there(Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message), name)
-            .help(Hint::when("if it never ran, or is gone for good").run(Flag::lost(name)))
+            .help(Hint::when("if it never ran, or is gone permanently").run(Flag::lost(name)))
     })
 }
 
@@ -174,10 +172,10 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
     each(roster, runs, |entry| {
         Finding::refusal(
             code::FILE_DIFFERS_FROM_DISKS,
-            format!("`{}` runs, but is no longer a member", entry.name),
+            format!("`{}` is running, but is no longer a member", entry.name),
         )
-        .help("stop its process for good: `systemctl disable --now etcd`")
-        .help("if it is a static pod, move its manifest out of the kubelet's folder")
+        .help("stop its process permanently: `systemctl disable --now etcd`")
+        .help("if it is a static pod, move its manifest out of the kubelet's directory")
     })
 }
 
@@ -210,7 +208,7 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, message)
                 .help("correct its address in the file")
         } else if entry.is_seen() && entry.answers() {
-            return Finding::refusal(code::MAY_BE_ALIVE, format!("`{name}` runs, and its data is elsewhere"))
+            return Finding::refusal(code::MAY_BE_ALIVE, format!("`{name}` is running, but its data is elsewhere"))
                 .help("set the path of the member's data: `host.dataDir`")
                 .help(Hint::new("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`").changes_flags());
         } else if entry.is_seen() {
@@ -225,7 +223,7 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
             let message = format!("`{name}` may be alive: its disk was not inspected");
             look_there(Finding::refusal(code::MAY_BE_ALIVE, message), name)
         };
-        finding.help(Hint::when("if it is gone for good").run(Flag::lost(name)))
+        finding.help(Hint::when("if it is gone permanently").run(Flag::lost(name)))
     })
 }
 
@@ -242,7 +240,7 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
     }
     let is_silent = |entry: &&RosterEntry<'_>| entry.votes() && entry.runs() && !entry.answers();
     each(roster, is_silent, |entry| {
-        let message = format!("`{}` runs, but did not answer the quorum check", entry.name);
+        let message = format!("`{}` is running, but did not answer the quorum check", entry.name);
         Finding::refusal(code::MAY_BE_ALIVE, message)
             .detail("enough voters may be running for a quorum")
             .help(Hint::new("run this command on a machine that can reach the member, or name an address: `--endpoints`").changes_flags())

@@ -18,7 +18,7 @@ pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beg
     };
     let disk = seed.data().ok_or_else(|| refusal("its data belongs to a former member"))?;
     if disk.survivor().map_err(refusal)?.peer_urls != spec.peer_urls {
-        return Err(refusal("the file gives it other peer URLs"));
+        return Err(refusal("the file gives it different peer URLs"));
     }
     let dropped = disk.current_list().iter().find(|other| other.id != disk.member);
     let dropped = dropped.ok_or_else(|| refusal("it is the only member already"))?;

@@ -135,7 +135,7 @@ fn new_cluster(
     let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
     let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
         .on(&spec.name);
-    let message = format!("the new cluster will have another id: {cluster}");
+    let message = format!("the new cluster will have a different id: {cluster}");
     let help = format!("after the recovery, set `cluster.id` in the file to `{cluster}`");
     let warning = Finding::warning("W0484", message)
         .details(remains.backup.is_none_or(|backup| backup.has_authentication).then_some(

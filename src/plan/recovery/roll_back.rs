@@ -33,7 +33,7 @@ pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     let names: Vec<_> = others.iter().map(ToString::to_string).collect();
     Finding::refusal(
         code::MAY_HAVE_QUORUM,
-        "a roll-back must stop a majority of the voters, but cannot reach a majority",
+        "a rollback must stop a majority of the voters, but cannot reach a majority",
     )
     .detail(format!("not confirmed as running by both etcd and the host: {}", names.join(", ")))
     .help("run this where their hosts and their client URLs can be reached")
@@ -60,7 +60,9 @@ pub(super) fn warning(remains: &RecoveryEvidence) -> Finding {
     let numbers = remains.revisions().map(|Revisions { live, backup }| {
         let doubt = match lost_revisions(remains) {
             Some(_) => "",
-            None => ", but a restore may lie between them, so the difference is no count of writes",
+            None => {
+                ", but a restore may lie between them, so the difference is not a count of writes"
+            }
         };
         format!("the cluster is at revision {live}, and the backup at {backup}{doubt}")
     });

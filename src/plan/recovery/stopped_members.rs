@@ -42,7 +42,7 @@ pub(in crate::plan) fn plan(
     if remains.survey.disks.is_empty() {
         let message = "without a quorum, a member is started only after its disk was read";
         let detail =
-            "no disk was read: that needs the driver `ssh` or `process`, or `driver.exec.check`";
+            "no disk was read: that needs the `ssh` or `process` driver, or `driver.exec.check`";
         return Err(Finding::refusal(code::RESTART_IS_NOT_ENOUGH, message)
             .detail(detail)
             .help(recovery_hint())
@@ -71,7 +71,7 @@ pub(super) fn propose(
 
     let left_alone = roster.members.iter().filter(is_named).filter_map(|entry| {
         if entry.runs() {
-            return Some(format!("{} runs, and is not restarted", entry.name));
+            return Some(format!("{} is running, and is not restarted", entry.name));
         }
         Some(format!("{}, and stays down", why_unfit(entry)?))
     });
@@ -96,7 +96,7 @@ fn too_few(roster: &Roster<'_>) -> Finding {
     }
     let voters = || roster.members.iter().filter(|entry| entry.votes());
     let empty = voters().filter(|entry| roster.has_forgotten(entry)).map(|entry| {
-        format!("{} has begun again on an empty disk, and would vote for stale data", entry.name)
+        format!("{} has come back on an empty disk, and would vote for stale data", entry.name)
     });
     refusal.details(voters().filter_map(why_unfit)).details(empty)
 }

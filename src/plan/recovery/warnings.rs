@@ -80,7 +80,7 @@ pub(super) fn data_was_put_aside(roster: &Roster<'_>, seed: &RosterEntry<'_>) ->
         .disk
         .filter(|disk| disk.state == DiskState::PutAside && roster.survey.backup.is_none())?;
     let message =
-        format!("the data of `{}` was renamed by an earlier recovery or roll-back", seed.name);
+        format!("the data of `{}` was renamed by an earlier recovery or rollback", seed.name);
     Finding::warning("W0491", message)
         .detail(format!("the data belongs to cluster {}", disk.cluster))
         .detail("if a restored cluster has accepted writes since then, those writes will be lost")
@@ -169,7 +169,7 @@ pub(super) fn who_went_on_alone(roster: &Roster<'_>) -> Vec<Finding> {
         );
         is_apart.then(|| {
             Finding::warning(code::OWN_WRITES, message)
-                .detail("it lists none of the members that the plan goes on with, as after `force-new-cluster`")
+                .detail("it lists none of the members that the plan keeps, as after `force-new-cluster`")
                 .help(Hint::ask_doctor("to compare both sides first"))
         })
     };

@@ -50,7 +50,7 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
         let value = facts.running().and_then(|running| running.get(&forced));
         if value.is_some_and(|value| !forced.is_same(Some(value), Some("false"))) {
             return Some(refusal.detail(format!(
-                "`{name}` was made with force-new-cluster, and would begin a separate cluster"
+                "`{name}` was made with force-new-cluster, and would start a separate cluster"
             )));
         }
     }

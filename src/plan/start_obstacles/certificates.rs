@@ -54,7 +54,7 @@ pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
     let findings = outside.into_iter().map(|path| {
         start
             .refusal(format!(
-                "`{path}` is not in any folder of the host that the container of {} mounts",
+                "`{path}` is not in any directory of the host that the container of {} mounts",
                 start.job.member
             ))
             .help("put the file beside the other certificates, and write its path in the container")
@@ -67,7 +67,7 @@ pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
     for (key, path) in files(start.values, &start.facts.supervisor) {
         let user = start.facts.supervisor.reader(start.get(key.as_str()).unwrap_or_default());
         let problem = match start.facts.readiness.files.get(&path) {
-            Some(FileState::Missing) => "is not there".to_owned(),
+            Some(FileState::Missing) => "is missing".to_owned(),
             Some(FileState::Empty) => "is empty".to_owned(),
             Some(FileState::Unreadable) => format!("cannot be read by {user}"),
             Some(FileState::Readable) if is_certificate(key) => "has no certificate".to_owned(),

@@ -73,7 +73,7 @@ pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let unread = start.facts.unread_file.iter();
-    refusal(start.job, "needs other settings, but no file has them: only its container does")
+    refusal(start.job, "needs different settings, but no file has them: only its container does")
         .detail(format!("`{}` would change", names.join("`, `")))
         .details(unread.map(|why| format!("`{}` is not used: {}", why.file, why.why)))
         .help(ELSEWHERE_HELP)

@@ -125,7 +125,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             if job.live.as_ref().is_some_and(|live| live.health == Health::Healthy) =>
         {
             start
-                .refusal(format!("{member} runs, and `{path}` does not have its data"))
+                .refusal(format!("{member} is running, but `{path}` does not have its data"))
                 .help("set the path of the member's data: `host.dataDir`")
                 .help(Hint::replace_if_lost(member))
                 .into()
@@ -157,7 +157,10 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
             (format!("`{file}` does not belong to {user}"), on_data(&["chown", "-R", user]))
         }),
         readiness.closed_file.as_ref().map(|file| {
-            (format!("the mode of `{file}` shuts {user} out"), on_data(&["chmod", "-R", "u+rwX"]))
+            (
+                format!("the mode of `{file}` denies access to {user}"),
+                on_data(&["chmod", "-R", "u+rwX"]),
+            )
         }),
         readiness.closed_folder.as_ref().map(|folder| {
             let problem = format!(
@@ -208,7 +211,7 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     let problem = |[path, real]: [&str; 2]| {
         let refusal = start.refusal(format!("`{name}` may not write to `{path}`"));
         if readiness.has_made_up_user && start.job.arrives() && !sandbox.owns(path) {
-            let help = "choose a folder in its `StateDirectory=`: `host.dataDir`, `host.walDir`";
+            let help = "choose a directory in its `StateDirectory=`: `host.dataDir`, `host.walDir`";
             return Some(refusal.detail("the unit has `DynamicUser=yes`").help(help));
         }
         let directive =

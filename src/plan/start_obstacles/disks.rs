@@ -46,7 +46,11 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
                 0 if purpose.is_empty() => format!("the disk of `{}` is full", data.path),
                 free => format!("{free} MiB are free{purpose}, {} are needed", needed / 1024),
             };
-            Some(start.refusal(problem).help("make room for etcd's data, or mount a larger disk"))
+            Some(
+                start
+                    .refusal(problem)
+                    .help("free up space for etcd's data, or mount a larger disk"),
+            )
         },
     );
     findings.collect()
@@ -105,7 +109,7 @@ pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let mut paths = record
         .map(|path| (path, needed, "be disabled"))
         .into_iter()
-        .chain(data.map(|path| (path.as_str(), 0, "give up its data")));
+        .chain(data.map(|path| (path.as_str(), 0, "discard its data")));
     paths.find_map(|(path, needed, work)| {
         let (evidence, remedy) = fault(facts.readiness.file_systems.get(path)?, needed)?;
         let message =
@@ -122,7 +126,7 @@ fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, String)> {
         return Some((format!("`{point}` is mounted read-only, or that path is immutable"), help));
     }
     let free = disk.free_kib?.saturating_add(disk.reserved_kib);
-    let help = format!("make room in `{point}`, which may lack blocks or inodes");
+    let help = format!("free up space in `{point}`, which may lack blocks or inodes");
     (free < needed_kib).then(|| {
         (format!("`{point}` is full: {free} KiB are free, and {needed_kib} are needed"), help)
     })
@@ -147,16 +151,16 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
                 ("is not mounted, and the next boot hides what is there now", at_risk)
             }
             (true, AtBoot::Other) => {
-                ("has another disk mounted than the next boot mounts", at_risk)
+                ("will have a different disk mounted after the next boot", at_risk)
             }
             (true, AtBoot::Missing) => {
                 ("cannot be mounted again, because the host has no such disk", boots)
             }
             (true, AtBoot::Manual) => {
-                ("was mounted by hand: it has `noauto`, or its unit is not enabled", boots)
+                ("was mounted manually: it has `noauto`, or its unit is not enabled", boots)
             }
             (true, AtBoot::WrongType) => {
-                ("cannot be mounted again, because its file system has another type", boots)
+                ("cannot be mounted again, because its file system has a different type", boots)
             }
             (true, AtBoot::ReadOnly) => ("is mounted read-only by the next boot", boots),
             (false, _) => ("is not mounted", false),

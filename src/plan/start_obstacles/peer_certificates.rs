@@ -95,7 +95,7 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
     let (verifier, owner, issuer) = (&verifier.name, &owner.name, &shown.issuer.name);
     let Some(end) = trusted.all().filter(is_anchor).map(|ca| ca.expires).max() else {
         let is_namesake = trusted.all().any(|ca| ca.subject.name == *issuer);
-        let lacks = if is_namesake { "has another CA than the" } else { "lacks" };
+        let lacks = if is_namesake { "has a different CA from the" } else { "lacks" };
         let which = if is_namesake { " that" } else { ", which" };
         return Some(
             format!("`{ca_path}` of {verifier} {lacks} `{issuer}`{which} signed the certificate of {owner}")

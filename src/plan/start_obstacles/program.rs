@@ -20,7 +20,7 @@ pub(super) fn exists(start: &Start<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let problem = format!("`{name}` starts `{program}`, which is not there");
+    let problem = format!("`{name}` starts `{program}`, which is missing");
     start.refusal(problem).help("install etcd at that path").into()
 }
 
@@ -41,7 +41,7 @@ pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
     match &start.facts.readiness.images {
         Some(images) if images.iter().any(|listed| is_same_image(listed, image)) => Vec::new(),
         Some(_) => start
-            .refusal(format!("the image `{image}` is not there"))
+            .refusal(format!("the image `{image}` is missing"))
             .details(is_upgrade.then_some("an `install` hook in the file lets `apply` pull it"))
             .help(format!("pull it there first: `sudo {tool} pull {image}`"))
             .into(),

@@ -73,8 +73,8 @@ pub(crate) fn would_not_join(start: &Start<'_>, now: &HostFacts) -> Option<Findi
     let running = now.running().filter(|_| is_successor && now.stored.is_none())?;
     running.get(&CLUSTER_STATE).is_none_or(|state| state != "existing").then(|| {
         start
-            .refusal(format!("{} could not join again, because its etcd is set up to begin a new cluster", start.job.member))
-            .help("give it `ETCD_INITIAL_CLUSTER_STATE=existing` and today's `ETCD_INITIAL_CLUSTER`, and restart it first")
+            .refusal(format!("{} could not join again, because its etcd is set up to start a new cluster", start.job.member))
+            .help("give it `ETCD_INITIAL_CLUSTER_STATE=existing` and the current `ETCD_INITIAL_CLUSTER`, and restart it first")
     })
 }
 

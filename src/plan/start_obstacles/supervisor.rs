@@ -46,7 +46,7 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
         start.facts.process.as_ref().filter(|process| !process.is_supervised && is_own_data)
     {
         let pid = process.pid;
-        let problem = format!("{member} runs outside of `{supervisor}`, as process {pid}");
+        let problem = format!("{member} is running outside of `{supervisor}`, as process {pid}");
         findings.push(
             start
                 .refusal(problem)
@@ -194,7 +194,7 @@ impl Starter {
             Self::Unit(unit) => {
                 Hint::default().run_on_host(format!("sudo systemctl disable --now {unit}"))
             }
-            Self::Manifest(file) => Hint::new(format!("move `{file}` out of its folder")),
+            Self::Manifest(file) => Hint::new(format!("move `{file}` out of its directory")),
             Self::Container(engine, name) => Hint::default().run_on_host(format!(
                 "sudo {engine} update --restart=no {name} && sudo {engine} stop {name}"
             )),

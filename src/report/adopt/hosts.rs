@@ -53,7 +53,7 @@ impl File {
             self.line("  settings: check");
         }
         if !recorded.shared.is_empty() {
-            self.line("  env:                            # as an earlier apply has recorded them");
+            self.line("  env:                            # as an earlier apply recorded them");
         }
         for (name, value) in &recorded.shared {
             self.line(&format!("    {name}: {}", scalar(value)));

@@ -77,6 +77,6 @@ fn not_repeated(name: &str) -> Finding {
         "W0603",
         "the file lacks `policy.syncSettings`, so plans will not show a changed setting",
     )
-    .detail(format!("an earlier apply has set `{name}`, and `adopt` cannot copy its value"))
+    .detail(format!("an earlier apply set `{name}`, and `adopt` cannot copy its value"))
     .detail("with that policy, a plan would remove each recorded setting that the file lacks")
 }

@@ -253,7 +253,7 @@ pub(super) fn summary(seen: &Examination) -> Vec<Text> {
     let snapshot = seen.keyspace.as_ref().map(|keys| {
         let compacted = keys.compacted_revision.map_or("never compacted".to_owned(), |at| format!("compacted to {at}"));
         let (source, size, free) = (code(keys.source.as_str()), Size(keys.file_bytes), Size(keys.free_bytes));
-        format!("The keys are those of {source} at revision {}, {compacted}. The snapshot has {size}, of which {free} are free.", keys.revision)
+        format!("The keys are those of {source} at revision {}, {compacted}. The snapshot is {size}, of which {free} are free.", keys.revision)
     });
     let leases = seen.leases.map(|leases| {
         let unused = seen

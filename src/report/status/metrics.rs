@@ -82,7 +82,7 @@ impl Gauges {
                 self.member(member, &[label("health", health)], (health == member.into()).into());
             }
         }
-        self.gauge("member_is_leader", "Whether a member leads.");
+        self.gauge("member_is_leader", "Whether a member is the leader.");
         self.each_member(live, |member| Some(live.leads(member).into()));
         self.gauge("member_is_learner", "Whether a member is a learner.");
         self.each_member(live, |member| Some((member.role == Role::Learner).into()));

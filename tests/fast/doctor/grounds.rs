@@ -189,7 +189,7 @@ fn reads_without_a_leader_are_not_slow() {
 #[test]
 fn metrics_that_wait_for_the_database_point_to_the_disk() {
     let blocked = [("/members/2/speed", Value::Null), ("/members/2/contact", json!("blocked"))];
-    assert_eq!(with("idle", &blocked), ["problem: the disk of m3 probably hangs"]);
+    assert_eq!(with("idle", &blocked), ["problem: the disk of m3 is probably hung"]);
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn reads_without_an_answer_measure_no_link() {
     assert_eq!(
         verdicts(true),
         [
-            "problem: the disk of m3 probably hangs",
+            "problem: the disk of m3 is probably hung",
             "note: as a result, linearizable reads are slow on m3"
         ]
     );

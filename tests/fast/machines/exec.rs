@@ -122,7 +122,7 @@ fn the_timeout_ends_the_whole_group() {
     let folder = Folder::new("{ kind: exec, exec: { start: [./start], timeout: 2s } }");
     folder.program("start", "sleep 600 & echo $! >pid; wait");
     let failed = folder.perform(&start(&folder)).0.unwrap_err();
-    assert_eq!(failed.to_string(), "E0511: `./start` did not end within 2s");
+    assert_eq!(failed.to_string(), "E0511: `./start` did not finish within 2s");
     let pid = fs::read_to_string(folder.path("pid")).unwrap();
     let status = fs::read_to_string(Path::new("/proc").join(pid.trim()).join("status"));
     assert!(

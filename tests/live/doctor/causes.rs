@@ -143,7 +143,7 @@ async fn a_disk_that_hangs() {
         let _disk = SlowDisk::new(&servers, 3, Duration::from_secs(30));
         sleep(Duration::from_secs(2));
         let seen = doctor(&servers, "--no-keys");
-        assert!(messages(&seen["findings"]).contains(&"the disk of m3 probably hangs"), "{seen}");
+        assert!(messages(&seen["findings"]).contains(&"the disk of m3 is probably hung"), "{seen}");
         assert!(!seen["findings"].to_string().contains("W0711"), "{seen}");
     }
 }
@@ -182,7 +182,7 @@ fn a_compaction_on_a_disk_that_hangs() {
     // The entry first waits for the WAL.
     sleep(Duration::from_secs(16));
     let seen = doctor(&servers, "--no-keys");
-    assert!(messages(&seen["findings"]).contains(&"the disk of m3 probably hangs"), "{seen}");
+    assert!(messages(&seen["findings"]).contains(&"the disk of m3 is probably hung"), "{seen}");
 }
 
 #[tokio::test]

@@ -54,7 +54,7 @@ const WORK: &[Work] = &[
         it.on_each_host(Chore::DeleteForce)
     }),
     (&["write the host's own address"], |it| it.on_each_host(Chore::WriteOwnAddress)),
-    (&["make room "], |it| it.on_each_host(|host| Chore::Mend(host, FaultKind::FullDisk))),
+    (&["free up space "], |it| it.on_each_host(|host| Chore::Mend(host, FaultKind::FullDisk))),
     (&["` writable"], |it| it.on_each_host(|host| Chore::Mend(host, FaultKind::ReadOnly))),
     (&["`sudo mount", "correct `/etc/fstab`"], |it| {
         it.on_each_host(|host| Chore::Mend(host, FaultKind::Unmounted))
@@ -64,16 +64,14 @@ const WORK: &[Work] = &[
     }),
     (&["delete these ids"], |_| vec![Chore::ForgetClusterId]),
     (&["install etcd 3", "on its host with etcd"], |it| it.install(it.minor())),
-    (&["install the etcd of the file"], |it| it.install(Some(it.life.file.minor))),
+    (&["install the file's etcd version"], |it| it.install(Some(it.life.file.minor))),
     (&["start the members that are down", "bring every member back"], |it| {
         it.bring_back(it.world().hosts.keys().copied().collect())
     }),
     (&["bring back m", "bring back 0", "where its data is", "on its host with etcd"], |it| {
         it.bring_back(it.hosts())
     }),
-    (&["stop its process", "end its process", "stop its etcd", "stop it, "], |it| {
-        it.of_strangers(Chore::StopForGood)
-    }),
+    (&["stop its process", "stop its etcd", "stop it, "], |it| it.of_strangers(Chore::StopForGood)),
     (&["check that its disk is mounted", "mount the member's disk"], |it| {
         let hidden = it.hosts().into_iter().filter(|host| it.world().hosts[host].is_data_hidden());
         hidden.map(|host| Chore::Mend(host, FaultKind::Unmounted)).collect()

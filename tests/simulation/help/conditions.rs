@@ -25,7 +25,7 @@ const NOT_NOW: &[&str] = &[
     "to stop the member and copy its data instead",
     "to let every plan apply changed settings",
     "`cluster.version` in the file",
-    "add the program `check`",
+    "add the `check` program",
 ];
 
 /// The world has no firewalls, no slow transfers, no unknown faults, and no wrong addresses or paths.
@@ -43,7 +43,7 @@ const NEVER: &[&str] = &[
 
 /// The operator has the time to wait, and accepts what the help says that it costs.
 const ALWAYS: &[&str] = &[
-    "if the cause has passed",
+    "if the problem is resolved",
     "if this change is still wanted",
     "if the other apply has crashed",
     "if that apply is no longer running",
@@ -58,10 +58,10 @@ const ALWAYS: &[&str] = &[
     "to keep the data of",
     "if it moves to another machine",
     "to see how else",
-    "to make the database smaller",
+    "to shrink the database",
     "to change members before you free space",
     "to discard the member's data",
-    "to call the downgrade off",
+    "to cancel the downgrade",
     "to change this cluster",
     "to install `cluster.version` there",
     "to replace this cluster's data with the backup",
@@ -80,7 +80,7 @@ const CONDITIONS: &[Condition] = &[
     (&["` into the file until"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
     (&["after the repair of"], |it| it.hosts_would_start()),
     (&["if its members are only stopped"], |it| it.has_majority_its_data()),
-    (&["if it is gone for good, put"], |it| it.hosts().iter().any(|host| it.is_gone(*host))),
+    (&["if it is gone permanently, put"], |it| it.hosts().iter().any(|host| it.is_gone(*host))),
     // This is about the member of the finding, whoever the help lets join in its place.
     (&["or its host is gone"], |it| {
         Reader { help: "", ..it }.hosts().iter().any(|host| it.is_gone(*host))
@@ -89,19 +89,19 @@ const CONDITIONS: &[Condition] = &[
     (&["only if you have lost"], |it| {
         it.world().hosts.values().all(|host| host.power != Power::Off)
     }),
-    (&["is gone for good", "are gone", "if it never ran"], |it| it.are_gone_for_good()),
+    (&["is gone permanently", "are gone", "if it never ran"], |it| it.are_gone_for_good()),
     (&["if its host is gone"], |it| it.hosts().iter().all(|host| it.is_gone(*host))),
     (&["other addresses now", "has new `clientURLs`", "only this machine cannot reach"], |it| {
         it.answers_elsewhere()
     }),
     (&["if it does not listen at its peer URLs"], |it| it.listens_elsewhere()),
     (&["if nothing has changed", "if no member answers"], |it| it.world().leader().is_none()),
-    (&[", if need be"], |it| it.members().iter().any(|member| !it.serves(member))),
+    (&[", if necessary"], |it| it.members().iter().any(|member| !it.serves(member))),
     (&["if the cluster is out of space"], |it| it.world().newest().is_some_and(|it| it.has_alarm)),
     (&["to bring that cluster back"], |it| !it.world().has_lost_everything()),
     (&["if the cluster is gone"], |it| it.world().has_lost_everything()),
     (&["if a move was interrupted"], |it| it.was_move_interrupted()),
-    (&["if a host is lost since a move"], |it| it.has_lost_a_host()),
+    (&["if a host was lost after a move"], |it| it.has_lost_a_host()),
     (&["its data on another host"], |it| {
         it.members().iter().all(|member| it.has_data(member)) && !it.has_data_where_the_file_says()
     }),

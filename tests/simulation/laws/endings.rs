@@ -150,11 +150,11 @@ impl Judge {
             let Some(process) = process else { continue };
             done(
                 process.settings.client_urls == entry.client_urls,
-                "a member has other client URLs",
+                "a member has different client URLs",
             );
             let has_version =
                 plan.topology.cluster.version.is_some_and(|version| version.minor == process.minor);
-            done(has_version, "a member runs another version");
+            done(has_version, "a member runs a different version");
             let is_restarted = plan
                 .steps
                 .iter()

@@ -48,7 +48,7 @@ impl Output {
             let texts = [&finding.message].into_iter().chain(&finding.details);
             texts.map(Text::as_str).collect::<Vec<_>>().join(" ")
         });
-        let is_notice = |line: &String| !line.starts_with("running the hook");
+        let is_notice = |line: &String| !line.starts_with("running the ");
         findings
             .chain(self.lines.iter().filter(|line| is_notice(line)).cloned())
             .any(|text| text.contains(name) && text.contains(word))
@@ -68,7 +68,7 @@ impl Output {
     }
 
     pub fn leaves_hooks_to_the_operator(&self) -> bool {
-        self.mentions("run `afterStart` for it by hand")
+        self.mentions("run `afterStart` for it manually")
     }
 
     pub(super) fn describe(&self, plan: Option<&Document>) -> String {

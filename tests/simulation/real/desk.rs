@@ -91,9 +91,9 @@ impl RealLife {
         let words: Vec<_> = self.outcome.printed.split_whitespace().collect();
         let said = words.join(" ").replace('`', "");
         let has_acted = matches!(self.outcome.exit, None | Some(0 | 5)) && said.contains("--yes");
-        let is_for_all = has_acted && said.contains("run afterStart for it by hand");
+        let is_for_all = has_acted && said.contains("run afterStart for it manually");
         for name in self.cluster.hosts.drained() {
-            if is_for_all || said.contains(&format!("afterStart for {name} by hand")) {
+            if is_for_all || said.contains(&format!("afterStart for {name} manually")) {
                 self.cluster.hosts.put_into_service(&name);
             }
         }

@@ -85,7 +85,7 @@ impl State {
         if self.members.len() != file.members.len() || !file.members.iter().all(is_listed) {
             Some("the members differ from the file")
         } else if serving().any(|entry| self.running[&entry.host] != file.minor) {
-            Some("a member runs another version")
+            Some("a member runs a different version")
         } else if serving().any(|entry| !entry.is_learner && self.drained.contains(&entry.name())) {
             Some("a voter that serves is drained")
         } else {

@@ -552,7 +552,7 @@ impl HostOperations for Machines {
     ) -> Result<(), Finding> {
         let done = self.0.effect(Effect::Hook(call), limit, |state| state.hook(call)).await;
         self.0.sleep(SECOND / 2).await;
-        let message = format!("the hook `{}` failed for {}", call.hook, call.start.member);
+        let message = format!("the `{}` hook failed for {}", call.hook, call.start.member);
         done.ok().and_then(Result::ok).ok_or_else(|| Finding::error("E0438", message))
     }
 
@@ -598,11 +598,11 @@ impl HostOperations for Machines {
     }
 
     async fn copy_ahead(&self, _: &Job, _: &mut OnCopy<'_>) -> Result<Text, Finding> {
-        Err(failed("only the driver `ssh` streams data"))
+        Err(failed("only the `ssh` driver streams data"))
     }
 
     async fn move_data(&self, _: &Job, _: &mut OnCopy<'_>) -> Result<Text, Finding> {
-        Err(failed("only the driver `ssh` streams data"))
+        Err(failed("only the `ssh` driver streams data"))
     }
 
     async fn record_outage(&self, _: Option<&Recording>) -> Result<(), Finding> {

@@ -48,10 +48,7 @@ impl Run<'_> {
                 if exit == Exit::Done && !self.left_to_other_jobs().is_empty() {
                     exit = Exit::Partial;
                 }
-                format!(
-                    "To call off the rest, revert the {}. To apply it, {resume}.",
-                    self.job.noun
-                )
+                format!("To cancel the rest, revert the {}. To apply it, {resume}.", self.job.noun)
             }
             (Some(Interruption::NoFetch), _) => {
                 exit = Exit::Error;
@@ -137,7 +134,7 @@ impl Run<'_> {
 
     fn next_step(&self, stage: &Stage<'_>, cause: Cause, exit: Exit) -> String {
         let (noun, resume) = (&self.job.noun, self.how_to_resume("re-run this job"));
-        let revert = format!("To call off the change instead, revert its whole {noun}.");
+        let revert = format!("To cancel the change instead, revert its whole {noun}.");
         let manual = format!(
             "To continue, start the manual run for that file. It shows the current plan, and applies it when you confirm its id. Then {resume}. {revert}"
         );
@@ -172,7 +169,7 @@ impl Run<'_> {
                         "{newest} may have been merged before the rollout of {stopped} stopped. To apply the plan of {newest}, {resume}."
                     ),
                     None => format!(
-                        "The change of {newest} waits for a person. If it is safe now, {resume}. {revert}"
+                        "The change of {newest} needs a manual decision. If it is safe now, {resume}. {revert}"
                     ),
                 }
             }

@@ -55,7 +55,7 @@ pub(super) fn unknown_effect(name: &str, value: &str) -> Option<&'static str> {
         "volume-driver" if value != "local" => "leaves the volumes to a plugin",
         "pod" | "pod-id-file" => "puts the container into a pod",
         "network" if value.starts_with("container:") => "takes the network of another container",
-        "rootfs" => "runs a folder instead of an image",
+        "rootfs" => "runs a directory instead of an image",
         "rmi" if value != "false" => "deletes the image at each stop",
         "env-host" if value != "false" => "passes every variable on",
         "env-merge" => "derives a variable from the image",
@@ -64,7 +64,7 @@ pub(super) fn unknown_effect(name: &str, value: &str) -> Option<&'static str> {
             "gives the container other user ids than the host has"
         }
         "root" | "runroot" | "remote" | "url" | "connection" | "module" => {
-            "selects a remote engine, or another than root's"
+            "selects a remote engine, or one other than root's"
         }
         _ => return None,
     })

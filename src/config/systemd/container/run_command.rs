@@ -194,10 +194,10 @@ pub(super) fn skip_global_options(
             }
             "-H" | "--host" | "-c" | "--context" | "--connection" | "-r" | "--remote" | "--url" => {
                 return Err(format!(
-                    "`{engine} {name}` selects a remote engine, or another than root's"
+                    "`{engine} {name}` selects a remote engine, or one other than root's"
                 ));
             }
-            _ => return Err(format!("`{engine} {name}` may select another engine than root's")),
+            _ => return Err(format!("`{engine} {name}` may select an engine other than root's")),
         }
     }
     Ok(())

@@ -64,7 +64,7 @@ impl Remedies<'_> {
             _ if place.seen.is_none() => {
                 let is_last = self.is_last_change(group);
                 finding.help.extend(self.hosts_of_joins().filter(|_| is_last));
-                let edit = "power the host on; if it is gone for good, put a new host into its entry in `members`";
+                let edit = "power the host on; if it is gone permanently, put a new host into its entry in `members`";
                 let hint = if is_last {
                     // Only the operator knows the new host.
                     Hint::new(format!("{edit}, and apply the file{once}"))
@@ -78,7 +78,7 @@ impl Remedies<'_> {
             _ => {
                 self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
                 let step = if place.member.is_none() {
-                    format!("let {them} join anew{once}")
+                    format!("let {them} rejoin from scratch{once}")
                 } else if place.is_unstarted() {
                     format!("let {them} join{once}")
                 } else {
@@ -146,7 +146,7 @@ impl Remedies<'_> {
                 return;
             }
             WayBack::HasQuorum => {
-                Hint::new(format!("restart {}, if need be", them(group))).run(restart)
+                Hint::new(format!("restart {}, if necessary", them(group))).run(restart)
             }
             _ => Hint::new(
                 "run this command again; if nothing has changed, restart etcd on each host",
@@ -194,18 +194,18 @@ impl Remedies<'_> {
             return then(
                 finding,
                 &self.prospect,
-                Hint::new("plan the way back").run(Verb::Recover),
+                Hint::new("plan the recovery").run(Verb::Recover),
             );
         }
         let command = Verb::Recover.with(self.prospect.without_data().iter().map(Flag::lost));
         let unseen = self.all.iter().filter(|(_, fault)| fault.cause == Cause::UnseenHost);
         let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
         if unseen.is_empty() {
-            let hint = Hint::new("plan the way back, without the members whose data was not found");
+            let hint = Hint::new("plan the recovery, without the members whose data was not found");
             return then(finding, &self.prospect, hint.run(command));
         }
         finding.help.push(format!("power the host of {} on, if you can", listed(&unseen)).into());
-        let hint = Hint::when(format!("only if you have lost {} for good", them(&unseen)));
+        let hint = Hint::when(format!("only if you have lost {} permanently", them(&unseen)));
         self.prospect.offer(finding, hint.say("plan a recovery").run(command));
     }
 
@@ -217,7 +217,7 @@ impl Remedies<'_> {
                 && !self.would_join_without_tls(place)
         };
         if self.way_back == WayBack::HasQuorum && group.iter().all(is_new) {
-            self.add_removal(finding, group, Hint::alternative("to call the join off"));
+            self.add_removal(finding, group, Hint::alternative("to cancel the join"));
         }
     }
 

@@ -27,7 +27,7 @@ stop() {
     [ -z "$pids" ] || [ "$round" -lt 8 ] || kill -s KILL $pids 2>/dev/null || true
     sleep 0.25
   done
-  fail "kube-apiserver still runs" "look for what else starts it"
+  fail "kube-apiserver is still running" "look for what else starts it"
 }
 
 start() {

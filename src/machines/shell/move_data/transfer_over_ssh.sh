@@ -168,7 +168,7 @@ END
       timeout 120 sh -ec 'IFS=,; for range in $2; do
         dd of="$1" bs=256K seek="${range%:*}" count="${range#*:}" iflag=fullblock,count_bytes oflag=seek_bytes \
           conv=notrunc status=none
-      done' sh "$file" "$how" <&4 || fail "cannot write $file" "make room there, and run the same command again"
+      done' sh "$file" "$how" <&4 || fail "cannot write $file" "free up space there, and run the same command again"
       ;;
     end) break ;;
     *) fail "the data received does not match the transfer's requests" "run the same command again" ;;

@@ -12,7 +12,7 @@ program_fits
 if [ "$UNIT" != none ]; then
   for pid in $(processes); do
     grep -q "/$UNIT" "/proc/$pid/cgroup" ||
-      fail "etcd runs outside of $UNIT, as process $pid" "stop it (kill $pid), and run the same command again"
+      fail "etcd is running outside of $UNIT, as process $pid" "stop it (kill $pid), and run the same command again"
   done
   compare_settings
   may_write

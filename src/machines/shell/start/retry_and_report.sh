@@ -19,7 +19,7 @@ start_with() {
   case $status in
   0) ;;
   "$EXITED" | "$EXITED_AGAIN") fail "etcd of $MEMBER exited: $said" "fix that, and run the same command again" ;;
-  *) fail "a command has failed during the start of $MEMBER" "fix that, and run the same command again" ;;
+  *) fail "a command failed while starting $MEMBER" "fix that, and run the same command again" ;;
   esac
 }
 

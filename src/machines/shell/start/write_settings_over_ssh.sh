@@ -32,7 +32,7 @@ write_file() {
     label_as "$file" file "$hidden.new"
   fi
   printf %s "$6" | base64 -d >"$hidden.new"
-  [ "$(digest "$hidden.new")" = "$3" ] || fail "cannot write $hidden.new" "make room there"
+  [ "$(digest "$hidden.new")" = "$3" ] || fail "cannot write $hidden.new" "free up space there"
   flush "$hidden.new" "$hidden.old"
   mv -f "$hidden.new" "$file"
   flush "$file"

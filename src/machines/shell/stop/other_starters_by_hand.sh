@@ -2,7 +2,7 @@
 has_no_other_supervisor() {
   manifest=$(own_manifests | sed -n 1p)
   [ -z "$manifest" ] || fail "the kubelet would start $MEMBER again, from $manifest" \
-    "move that file out of its folder, wait until etcd has exited$(confirmation)"
+    "move that file out of its directory, wait until etcd has exited$(confirmation)"
   for other in $(etcd_units); do
     if [ "$other" != "$(property Id)" ] && is_in_use "$other" && is_data_dir "$(directory_of "$other")"; then
       fail "$other would start $MEMBER again" "on that host: systemctl disable --now $other"

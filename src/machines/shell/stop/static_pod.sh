@@ -16,7 +16,7 @@ disable_pod() {
   was_active=
   while IFS= read -r manifest; do
     [ ! -e "$manifest" ] || { park "$manifest" && was_active=yes; }
-    [ ! -e "$manifest" ] || fail "cannot rename $manifest" "move it out of its folder"
+    [ ! -e "$manifest" ] || fail "cannot rename $manifest" "move it out of its directory"
   done <<END
 $MANIFEST
 $COPIES

@@ -4,7 +4,7 @@ unit_doubts() {
     return
   fi
   for pid in $(processes); do
-    grep -qs "/$UNIT" "/proc/$pid/cgroup" || [ ! -e "/proc/$pid" ] || echo "process $pid runs outside of $UNIT"
+    grep -qs "/$UNIT" "/proc/$pid/cgroup" || [ ! -e "/proc/$pid" ] || echo "process $pid is running outside of $UNIT"
   done
   is_in_use "$UNIT" || ran_last || echo "$UNIT is disabled, but something else may have run etcd on $DATA_DIR"
   starters_of_unit

@@ -43,7 +43,7 @@ const OF_SSH: [Cause; 8] = [
     Cause {
         signs: &["Connection refused"],
         problem: "nothing listens on its ssh port",
-        help: |login| format!("check whether sshd runs: `ssh -v {login}`"),
+        help: |login| format!("check whether sshd is running: `ssh -v {login}`"),
     },
     Cause {
         signs: &["timed out", "No route to host"],

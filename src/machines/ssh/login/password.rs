@@ -59,7 +59,7 @@ impl SudoPassword {
                 "no password is sent, because the connection to `{by}` was lost while sudo was checking the password"
             ))),
             Self::Rejected(by) => Err(asks
-                .detail(format!("no password is sent, because `{by}` has rejected it"))
+                .detail(format!("no password is sent, because `{by}` rejected it"))
                 .help("run the same command again with the correct password")),
         }
     }
