@@ -7,7 +7,7 @@ inputs:
   command:
     description: "`plan` (the default), `apply`, `drift` or `manual`"
   files:
-    description: Topology files and folders, one on each line. That is the order of the rollout, unless `etcdplan-order.txt` has one
+    description: Topology files and directories, one on each line. That is the order of the rollout, unless `etcdplan-order.txt` has one
   flags:
     description: Flags for both `etcdplan plan` and `etcdplan apply`, such as `--refresh`
   apply-flags:

@@ -4,7 +4,7 @@ spec:
   # The manual run uses inputs, because a project may forbid pipeline variables. They need GitLab 17.11 or later.
   inputs:
     files:
-      description: Topology files and folders, one on each line. clusters/etcdplan-order.txt has their order
+      description: Topology files and directories, one on each line. clusters/etcdplan-order.txt has their order
       default: clusters
     flags: { default: "", description: "Flags, such as --restart all, or --bootstrap" }
     expect: { default: "", description: "The id that the first run has printed. Leave it empty to see the plan" }

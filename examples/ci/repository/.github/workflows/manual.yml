@@ -3,7 +3,7 @@ name: etcd manual run
 on:
   workflow_dispatch:
     inputs:
-      files: { description: "A topology file, or a folder", required: true }
+      files: { description: "A topology file, or a directory", required: true }
       flags: { description: "Flags, such as --restart all, or --bootstrap" }
       expect: { description: "The id that the first run has printed. Leave it empty to see the plan" }
       apply-flags: { description: "Flags for only apply, such as --confirm-destroy NAME" }
