@@ -122,7 +122,6 @@ fn commands_are_right_usage() {
     for (page, text) in pages() {
         let text = text.replace(" \\\n", " ");
         let blocks = text.split("```").skip(1).step_by(2).flat_map(str::lines);
-        let blocks = blocks.map(|line| line.strip_prefix("watch ").unwrap_or(line));
         // In prose, two words are only a command's name, not a full invocation.
         let prose =
             text.split("```").step_by(2).flat_map(|part| part.split('`').skip(1).step_by(2));

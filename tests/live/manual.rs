@@ -11,7 +11,6 @@ use tempfile::TempDir;
 const OPERATOR: &str = r#"
 unset CI
 trap 'command etcdplan sandbox down --dir "$XDG_STATE_HOME/sandbox" || :' EXIT
-watch() { "$@"; }
 ssh() { :; }
 aws() { gzip --test; }
 etcdplan() {
