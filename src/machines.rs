@@ -359,23 +359,3 @@ impl Machines {
         HostJob { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use std::panic::{RefUnwindSafe, UnwindSafe};
-
-    use super::*;
-
-    /// The compiler does the work: callers of earlier releases rely on these traits.
-    #[test]
-    fn released_auto_traits_stay() {
-        fn is_shareable<T: Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
-        fn is_send(_: impl Send) {}
-        is_shareable::<(Machines, Script, CopyProgress)>();
-        let _ = |machines: &mut Machines, plan: &Document, job: &Job| {
-            is_send(machines.check(plan));
-            is_send(machines.disks(&plan.topology));
-            is_send(machines.perform(job, &mut |_| {}));
-        };
-    }
-}

@@ -383,36 +383,3 @@ impl From<Look> for Observed {
         Self { look, seen: Recording::default(), unfinished_upkeep: None, failed_start: None }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cluster::member::MemberId;
-    use crate::cluster::observation::Observation;
-    use crate::evidence::links::BrokenLink;
-    use crate::plan::make::make;
-    use crate::plan::request::{ChangeRequest, Request, Task};
-
-    #[test]
-    fn one_end_of_a_broken_link_restarts_while_the_other_serves() {
-        let recording = |live: &str| {
-            let mut seen = Recording::from(live.parse::<Observation>().unwrap());
-            seen.evidence.broken_links = vec![BrokenLink([MemberId(2), MemberId(3)])];
-            seen
-        };
-        let mut asked = ChangeRequest::default();
-        asked.members.restart.insert("m2".into());
-        let request = Request { task: Task::Change(asked), ..Request::default() };
-        let plan = make(&"m1 m2 m3".parse().unwrap(), &recording("voters=(m1* m2 m3|)"), &request);
-        let acts = |live: &str| {
-            let seen = recording(live);
-            let cluster = Ok(plan.observed(&seen.live));
-            let look = Look { since: Duration::ZERO, cluster, evidence: Vec::new(), interrupts: 0 };
-            let observed = Observed { look, seen, unfinished_upkeep: None, failed_start: None };
-            let mut run = Run::new(Cow::Borrowed(&plan), RunOptions::from(&*plan));
-            run.next(&observed, Duration::ZERO) == Next::Act(plan.steps[0].action.clone())
-        };
-        assert!(acts("voters=(m1* m2 m3|)") && acts("voters=(m1* m2| m3)"));
-        assert!(!acts("voters=(m1* m2 m3!)") && !acts("voters=(m1* m2 m3^)"));
-    }
-}

@@ -266,37 +266,3 @@ pub(super) enum Schema {
 
 #[cfg(test)]
 mod released_tests;
-
-#[cfg(test)]
-mod tests {
-    use clap::CommandFactory as _;
-
-    use super::*;
-
-    #[test]
-    fn overview_lists_every_command() {
-        let overview = anstream::adapter::strip_str(OVERVIEW).to_string();
-        for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
-            let line = format!(" {:<8}  {}\n", command.get_name(), command.get_about().unwrap());
-            assert!(overview.contains(&line), "{line}");
-        }
-        assert!(overview.lines().all(|line| line.len() <= 80), "{overview}");
-        assert!(overview.lines().count() < 24, "{overview}");
-    }
-
-    #[test]
-    fn the_short_help_fits_a_terminal_of_80_by_24() {
-        let mut all = Cli::command().term_width(80);
-        all.build();
-        for command in all.get_subcommands_mut() {
-            let help = command.render_help().to_string();
-            assert!(help.lines().count() < 24, "{help}");
-            assert!(help.lines().all(|line| line.len() <= 80), "{help}");
-        }
-    }
-
-    #[test]
-    fn arguments_are_consistent() {
-        Cli::command().debug_assert();
-    }
-}

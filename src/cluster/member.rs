@@ -240,17 +240,3 @@ fn digest(bytes: &[u8]) -> u64 {
     let digest = Sha1::digest(bytes);
     digest.iter().take(8).fold(0, |id, byte| id << 8 | u64::from(*byte))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// These are the ids of any etcd started with default settings.
-    #[test]
-    fn they_are_as_etcd_makes_them() {
-        let (member, cluster) =
-            first_member(&Urls::observed(&["http://localhost:2380"]), "etcd-cluster");
-        assert_eq!(member.to_string(), "8e9e05c52164694d");
-        assert_eq!(cluster.to_string(), "cdf818194e3a8c32");
-    }
-}

@@ -49,7 +49,7 @@ pub struct Evidence {
     pub databases: Databases,
     /// The pairs of followers that cannot reach each other.
     #[serde(rename = "brokenLinks", skip_serializing_if = "Vec::is_empty")]
-    pub(crate) broken_links: Vec<BrokenLink>,
+    pub broken_links: Vec<BrokenLink>,
     /// Former members whose CORRUPT alarm is still active.
     #[serde(rename = "removedCorrupt", skip_serializing_if = "BTreeSet::is_empty")]
     pub removed_corrupt: BTreeSet<MemberId>,

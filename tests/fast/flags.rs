@@ -4,6 +4,8 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 
+use etcdplan::cli::parser;
+
 use crate::sessions::{desk, run};
 
 #[test]
@@ -27,4 +29,31 @@ fn a_relay_forwards_until_it_is_ended() {
     caller.read_to_string(&mut heard).unwrap();
     Command::new("kill").arg(relay.id().to_string()).status().unwrap();
     assert_eq!((relay.wait().unwrap().code(), &*heard), (Some(130), "hello"));
+}
+
+#[test]
+fn overview_lists_every_command() {
+    let overview = parser().render_help().to_string();
+    for command in parser().get_subcommands().filter(|command| !command.is_hide_set()) {
+        let line = format!(" {:<8}  {}\n", command.get_name(), command.get_about().unwrap());
+        assert!(overview.contains(&line), "{line}");
+    }
+    assert!(overview.lines().all(|line| line.len() <= 80), "{overview}");
+    assert!(overview.lines().count() < 24, "{overview}");
+}
+
+#[test]
+fn the_short_help_fits_a_terminal_of_80_by_24() {
+    let mut all = parser().term_width(80);
+    all.build();
+    for command in all.get_subcommands_mut() {
+        let help = command.render_help().to_string();
+        assert!(help.lines().count() < 24, "{help}");
+        assert!(help.lines().all(|line| line.len() <= 80), "{help}");
+    }
+}
+
+#[test]
+fn arguments_are_consistent() {
+    parser().debug_assert();
 }

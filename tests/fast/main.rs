@@ -16,6 +16,7 @@
 
 mod advice;
 mod backup_folders;
+mod broken_links;
 mod bug_reports;
 mod certificates;
 mod change_ids;

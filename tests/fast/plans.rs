@@ -300,3 +300,17 @@ fn history_is_compacted_to_the_newest_revision_of_any_voter() {
     let compaction = serde_json::to_string(&inputs.document().steps[0].action).unwrap();
     assert!(compaction.contains("1001"), "{compaction}");
 }
+
+#[test]
+fn the_data_of_a_silent_member_is_renamed_and_not_wiped() {
+    let mut topology: Topology = "m1 m2 m4".parse().unwrap();
+    topology.policy.wipe_removed = true;
+    let mut live: Observation = "voters=(m1* m2 m3!)".parse().unwrap();
+    for (is_silent, expected) in [(false, "wipe m3"), (true, "putAside m3")] {
+        live.members[2].connected = is_silent;
+        let plan = make(&topology, &live.clone().into(), &Request::default());
+        let steps = plan.steps.iter().map(|step| step.action.to_string());
+        let of_m3: Vec<_> = steps.filter(|step| step.ends_with("m3")).collect();
+        assert_eq!(of_m3, ["remove m3", "stop m3", expected]);
+    }
+}

@@ -6,13 +6,14 @@ use std::fmt::Write as _;
 use etcdplan::apply::known::Known;
 use etcdplan::finding::Finding;
 use etcdplan::json;
-use etcdplan::member::{ClusterId, Health, MemberId, Role};
+use etcdplan::member::{ClusterId, Health, MemberId, Role, first_member};
 use etcdplan::observation::{Disturbance, Observation};
 use etcdplan::plan::{Plan, Source};
 use etcdplan::recovery::{check_disks, recover};
 use etcdplan::sim::notation::{OLD, split_logs};
 use etcdplan::survey::{Backup, ListedMember, Survey};
 use etcdplan::topology::Topology;
+use etcdplan::url::Urls;
 
 use crate::plans::{inputs, steps};
 use crate::runs::{Event, carry_out};
@@ -387,4 +388,13 @@ fn data_of_a_former_member_does_not_make_a_recovery_stale() {
     listed.members.retain(|member| member.id != MemberId(3));
     let mut known = Known { plan: &plan, seen: plan.base.clone(), done: Vec::new() };
     assert_eq!(plan.position(&known.take(Ok(listed)).unwrap()), Some(0));
+}
+
+/// These are the ids of any etcd started with default settings.
+#[test]
+fn the_first_ids_are_as_etcd_makes_them() {
+    let (member, cluster) =
+        first_member(&Urls::observed(&["http://localhost:2380"]), "etcd-cluster");
+    assert_eq!(member.to_string(), "8e9e05c52164694d");
+    assert_eq!(cluster.to_string(), "cdf818194e3a8c32");
 }

@@ -8,6 +8,7 @@ use etcdplan::finding::Finding;
 use etcdplan::member::Name;
 use etcdplan::observation::Observation;
 use etcdplan::plan::{PlanOptions, build};
+use etcdplan::spelling::nearest;
 use etcdplan::topology::{Connect, Loaded, load};
 use etcdplan::url::Url;
 
@@ -239,4 +240,16 @@ fn aliases_cannot_exhaust_memory() {
     }
     // Only libyaml reads this syntax.
     assert!(error(&format!("c: [sh, -]\na: &a [{list}]"), 10_000).starts_with("invalid YAML"));
+}
+
+#[test]
+fn a_word_is_meant_that_is_near() {
+    let fields = ["clientURLs", "name", "peerURLs"];
+    assert_eq!(nearest("peerURL", fields), Some("peerURLs"));
+    assert_eq!(nearest("clienturl", fields), Some("clientURLs"));
+    assert_eq!(nearest("nmae", fields), Some("name"));
+    assert_eq!(nearest("address", fields), None);
+    assert_eq!(nearest(&"name".repeat(20), fields), None);
+    // Of two that are as near, always the same.
+    assert_eq!(nearest("b", ["c", "a"]), Some("a"));
 }
