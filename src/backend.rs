@@ -43,7 +43,7 @@ use crate::plan::document::Document;
 use crate::topology::Topology;
 
 pub use crate::etcd::keys::Keys;
-pub use host_operations::{HostOperations, OnCopy, Say};
+pub use host_operations::{HostOperations, OnCopy};
 use journal::Fact;
 
 /// Everything that a run needs.

@@ -41,7 +41,7 @@ pub use crate::apply::run_loop::AfterChores;
 pub use crate::apply::session::aftermath::Aftermath;
 pub use crate::apply::session::{RunEnd, SessionFlags, run_session};
 pub use crate::backend::{
-    Backend, Call, Clock, Etcd, HostOperations, JournalLine, Keys, Lease, OnCopy, Say,
+    Backend, Call, Clock, Etcd, HostOperations, JournalLine, Keys, Lease, OnCopy,
 };
 pub use crate::base::exit_code::Exit;
 pub use crate::etcd::lock::LockAttempt;
@@ -71,3 +71,6 @@ pub use crate::gather::status::status_findings;
 pub use crate::machines::data_owner::{Inspected, check_before_start, check_owner};
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
 pub use crate::plan::preflight::review_findings;
+
+/// Takes each line that a script or a program prints.
+pub type Say<'a> = crate::base::text::Say<'a>;

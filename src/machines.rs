@@ -40,7 +40,7 @@ use futures_util::future::join_all;
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::{Say, Text};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
@@ -171,11 +171,7 @@ impl Machines {
     }
 
     /// Performs a job, and passes each line of its output to `say`.
-    pub(crate) async fn do_job(
-        &self,
-        job: &HostJob,
-        say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<(), Finding> {
+    pub(crate) async fn do_job(&self, job: &HostJob, say: &mut Say<'_>) -> Result<(), Finding> {
         let job = &self.revealed(job);
         let say = &mut |line: Text| say(self.secrets.hide(&line));
         let performed = match &self.driver {
@@ -247,7 +243,7 @@ impl Machines {
         &self,
         job: &HostJob,
         live: &Observation,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         if !job.starts() || !job.is_new() {
             return Ok(());
@@ -302,7 +298,7 @@ impl Machines {
     pub(crate) async fn prepare_restore(
         &self,
         plan: &Document,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         let Some(job) = self.restore_job(plan) else { return Ok(()) };
         if let HostDriver::Ssh(ssh) = &self.driver {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::{Say, Text};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
@@ -18,9 +18,6 @@ use crate::plan::document::Document;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Topology;
-
-/// Takes each line that a script or a program prints.
-pub type Say<'a> = dyn FnMut(Text) + Send + 'a;
 
 /// Takes the progress of a copy.
 pub type OnCopy<'a> = dyn FnMut(&CopyProgress) + Send + 'a;

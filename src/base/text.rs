@@ -58,6 +58,9 @@ impl Serialize for Text {
     }
 }
 
+/// Takes each line that a script or a program prints.
+pub(crate) type Say<'a> = dyn FnMut(Text) + Send + 'a;
+
 /// The style of a span of text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::Say;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
@@ -43,11 +43,7 @@ impl ExecDriver {
     ///
     /// Data is removed only after `stop` has succeeded in this run. An earlier `stop` may have failed, and a plan
     /// has no stop step for a member that was already down.
-    pub(super) async fn perform(
-        &self,
-        job: &Job,
-        say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<(), Finding> {
+    pub(super) async fn perform(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let (job, _backup) = &local::unpack_backup(job).await?;
         let is_stopped = self.stopped().contains(&job.member);
         if let Some(stop) = job.stop_before().filter(|_| !is_stopped) {
@@ -98,11 +94,7 @@ impl ExecDriver {
         force_new_cluster::check(job, &host).await
     }
 
-    async fn run_action(
-        &self,
-        job: &Job,
-        say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<(), Finding> {
+    async fn run_action(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let (Some(exec), Some(program)) = (&self.topology.driver.exec, self.program(job)) else {
             return Ok(());
         };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::base::awaited::Awaited;
 use crate::base::finding::{Finding, code};
-use crate::base::text::Text;
+use crate::base::text::Say;
 use crate::machines::run_hook_or_exec::{Call, variables};
 use crate::machines::{HostDriver, Machines, local};
 use crate::plan::document::Document;
@@ -19,7 +19,7 @@ impl Machines {
         plan: &Document,
         HookCall { hook, version, start }: &HookCall,
         limit: Duration,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         let (hook, job) = (*hook, &self.revealed(start));
         let topology = &self.secrets.reveal_all(&plan.topology);

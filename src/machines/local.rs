@@ -8,7 +8,7 @@ use rustix::fs::{Access, access};
 use tokio::task::spawn_blocking;
 
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::Say;
 use crate::cluster::action::{HostTask, Origin};
 use crate::cluster::op::Op;
 use crate::evidence::remains::BackupFacts;
@@ -20,10 +20,7 @@ use crate::storage::{UnpackedBackup, contents};
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a script, and passes each line of its stdout to `say`.
-pub(super) async fn run(
-    script: &Script,
-    say: &mut (dyn FnMut(Text) + Send),
-) -> Result<(), Finding> {
+pub(super) async fn run(script: &Script, say: &mut Say<'_>) -> Result<(), Finding> {
     script.run(UNLIMITED, &mut |line| say(line.into())).await
 }
 

@@ -3,7 +3,7 @@
 //! No host is probed, so each script finds the member's unit and directories itself (`shell/discover/`).
 
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::Say;
 use crate::machines::local;
 use crate::machines::script::{Host, Script};
 use crate::plan::job::Job;
@@ -21,11 +21,7 @@ impl ManualDriver {
 
     /// Runs the job's script on this machine. `apply` shows the script instead, but a user of the library may
     /// call `Machines::perform` on the member's own host.
-    pub(super) async fn perform(
-        &self,
-        job: &Job,
-        say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<(), Finding> {
+    pub(super) async fn perform(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let (job, _backup) = &local::unpack_backup(job).await?;
         local::run(&self.script(job), say).await
     }

@@ -14,7 +14,7 @@ use rustix::fs::statvfs;
 use tokio::process::Command;
 
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::Say;
 use crate::base::url::Urls;
 use crate::base::version::Version;
 use crate::cluster::observation::Observation;
@@ -62,11 +62,7 @@ impl ProcessDriver {
         }
     }
 
-    pub(super) async fn perform(
-        &self,
-        job: &Job,
-        say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<(), Finding> {
+    pub(super) async fn perform(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         check_system(env::consts::OS)?;
         let (job, _backup) = &local::unpack_backup(job).await?;
         if job.starts() {
@@ -79,7 +75,7 @@ impl ProcessDriver {
         &self,
         start: &Job,
         live: &Observation,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         // The start refuses data that cannot be read.
         let Ok(Inspected::Found(found)) = self.inspect(start) else { return Ok(()) };

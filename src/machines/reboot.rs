@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
 
 use crate::base::finding::{Finding, Severity};
-use crate::base::text::Text;
+use crate::base::text::Say;
 use crate::evidence::reboots::BootId;
 use crate::machines::run_hook_or_exec::{Call, variables};
 use crate::machines::{HostDriver, Machines};
@@ -40,7 +40,7 @@ impl Machines {
         job: &Job,
         boot: Option<&BootId>,
         limit: Duration,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         let job = &self.revealed(job);
         if let HostDriver::Ssh(ssh) = &self.driver {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::backend::{HostOperations, OnCopy, Say};
+use crate::backend::{HostOperations, OnCopy};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::{Say, Text};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::base::finding::{Finding, Severity};
-use crate::base::text::Text;
+use crate::base::text::Say;
 use crate::cluster::action::HostTask;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
@@ -27,7 +27,7 @@ impl SshDriver {
     pub(in crate::machines) async fn perform(
         &self,
         job: &Job,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         if matches!(job.op(), Op::MoveData { .. }) {
             return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
@@ -69,7 +69,7 @@ impl SshDriver {
         &self,
         start: &Job,
         live: &Observation,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         // Only what the operator was told of before the first step is renamed. The script checks the owner again.
         let found = self.gathered.hosts.facts_of(start);
@@ -124,11 +124,7 @@ impl SshDriver {
         Some(output)
     }
 
-    async fn perform_once(
-        &self,
-        job: &Job,
-        say: &mut (dyn FnMut(Text) + Send),
-    ) -> Result<(), Finding> {
+    async fn perform_once(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let mut probed = self.probe(job).await?;
         let mut host = self.provide_restore_tools(job, &probed, say).await?;
         let gets_settings = job.starts() && !self.restarts_on_old_host(job);

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
-use crate::base::text::Text;
+use crate::base::text::Say;
 use crate::base::version::Version;
 use crate::cluster::action::Origin;
 use crate::cluster::op::Op;
@@ -34,7 +34,7 @@ impl SshDriver {
     pub(in crate::machines) async fn prepare_restore(
         &self,
         job: &Job,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         let probed = &self.probe(job).await?;
         if let Some(backup) = BackupUpload::of_job(job, probed) {
@@ -57,7 +57,7 @@ impl SshDriver {
         &self,
         job: &Job,
         probed: &Probed<'_>,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<Host, Finding> {
         let mut host = Host::probed(job, &probed.facts);
         let (restored, from) = match job.op() {
@@ -151,7 +151,7 @@ impl<'a> BackupUpload<'a> {
         ssh: &SshClient,
         probed: &Probed<'_>,
         etcd: Option<Version>,
-        say: &mut (dyn FnMut(Text) + Send),
+        say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         let Self { path, sha256, ref to } = *self;
         let room = probed.room(to).await?;
@@ -219,7 +219,7 @@ fn check_free_space(
     probed: &Probed<'_>,
     free: Option<u64>,
     needed: u64,
-    say: &mut (dyn FnMut(Text) + Send),
+    say: &mut Say<'_>,
 ) -> Result<(), Finding> {
     let (host, path) = (probed.host(), &probed.facts.data.path);
     let Some(free) = free else {
