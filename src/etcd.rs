@@ -49,7 +49,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Status};
 
 use connect::{Connector, Encoding};
-use connection_settings::is_https;
 use login::Login;
 use metrics::Metrics;
 use network::Network;
@@ -199,7 +198,7 @@ impl Cluster {
     /// Who a call to this endpoint is from. Without a token, etcd takes the name in the client certificate.
     fn user_at(&self, endpoint: &Url) -> String {
         let login = self.state().clients.get(endpoint).and_then(|(_, login)| login.clone());
-        let certificate = self.connector.tls.own.first().filter(|_| is_https(endpoint));
+        let certificate = self.connector.tls.own.first().filter(|_| endpoint.is_https());
         let name = certificate.and_then(|certificate| certificate.subject.common_name());
         match (login.as_deref().and_then(Login::user_of_token), name) {
             (Some(user), _) => format!("the user `{user}`"),

@@ -106,6 +106,10 @@ impl Url {
         split_scheme(self.as_str()).map(|(scheme, _)| scheme)
     }
 
+    pub(crate) fn is_https(&self) -> bool {
+        self.scheme() == Some(Scheme::Https)
+    }
+
     /// The host without the brackets of an IPv6 address; empty if there is none.
     pub fn host(&self) -> &str {
         let authority = self.authority();

@@ -16,7 +16,7 @@ use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint, Members, Remedy, Verb};
 use crate::base::json;
 use crate::base::text::Text;
-use crate::base::url::{Scheme, Url, Urls, is_localhost};
+use crate::base::url::{Url, Urls, is_localhost};
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::op::AlarmKind;
@@ -253,7 +253,7 @@ impl Observation {
     /// Whether a member has an https URL for its peers.
     pub(crate) fn has_tls_peers(&self) -> bool {
         let mut urls = self.members.iter().flat_map(|member| &member.peer_urls);
-        urls.any(|url| url.scheme() == Some(Scheme::Https))
+        urls.any(Url::is_https)
     }
 
     /// The size of the database: the largest that a member reports.

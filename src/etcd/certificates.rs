@@ -15,7 +15,6 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::Cluster;
-use super::connection_settings::is_https;
 use super::timeouts;
 use super::tls::{HandshakeResult, PemFiles, UNSUPPORTED_KEY, parsed};
 use crate::base::finding::Finding;
@@ -49,7 +48,7 @@ impl Cluster {
         // Members that did not answer are skipped, to avoid waiting for them a second time.
         let answering = live.members.iter().filter(|member| member.endpoint.is_some());
         let urls = answering.flat_map(|member| member.peer_urls.iter().chain(&member.endpoint));
-        let unseen = urls.filter(|url| is_https(url) && tls.handshakes.get(url).is_none());
+        let unseen = urls.filter(|url| url.is_https() && tls.handshakes.get(url).is_none());
         join_all(unseen.map(|url| self.fetch(url, wait))).await;
 
         let mut found = Certificates::default();
@@ -68,7 +67,7 @@ impl Cluster {
                     Some(HandshakeResult::InternalError) if kind == Kind::Peer => {
                         found.unusable.insert(member.id, url.clone());
                     }
-                    None if kind == Kind::Peer && is_https(url) && member.endpoint.is_some() => {
+                    None if kind == Kind::Peer && url.is_https() && member.endpoint.is_some() => {
                         found.unreached.insert(url.clone());
                     }
                     Some(HandshakeResult::InternalError) | None => {}
@@ -162,9 +161,9 @@ fn add_next_start(found: &mut Certificates, entry: &MemberSpec) -> Option<()> {
             };
             let lacks =
                 Lack::all(&entry.peer_urls, &shown, as_client.as_ref().filter(|_| is_asked_for));
-            found
-                .lacking_next
-                .extend(entry.peer_urls.iter().any(is_https).then(|| (entry.name.clone(), lacks)));
+            found.lacking_next.extend(
+                entry.peer_urls.iter().any(Url::is_https).then(|| (entry.name.clone(), lacks)),
+            );
             NextStart::Certificate(Validity::new(&shown, get("ETCD_PEER_CERT_FILE")?))
         }
         // etcd supports more key types than etcdplan does.

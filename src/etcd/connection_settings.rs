@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::base::url::{Scheme, Url, Urls};
+use crate::base::url::{Url, Urls};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::Observation;
 
@@ -39,8 +39,8 @@ impl Settings {
         let mut endpoints = self.endpoints.iter();
         let has_tls = self.gave_https || self.ca_file.is_some() || self.cert_file.is_some();
         match self.user {
-            Some(_) => has_tls || endpoints.any(is_https),
-            None => endpoints.chain(&self.members).all(is_https),
+            Some(_) => has_tls || endpoints.any(Url::is_https),
+            None => endpoints.chain(&self.members).all(Url::is_https),
         }
     }
 }
@@ -53,8 +53,4 @@ impl fmt::Debug for Password {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("<secret>")
     }
-}
-
-pub(super) fn is_https(url: &Url) -> bool {
-    url.scheme() == Some(Scheme::Https)
 }

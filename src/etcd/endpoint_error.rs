@@ -7,7 +7,6 @@ use etcd_client::Error as ClientError;
 use hyper_util::client::legacy::Error as HttpError;
 
 use super::connect::Encoding;
-use super::connection_settings::is_https;
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
 use super::network::CONNECT_ERROR;
@@ -72,7 +71,7 @@ impl Cluster {
                     .help("name the member itself, not a proxy that serves only HTTP/1"),
             ),
             Ok(_) => rejected(not_etcd(endpoint)),
-            Err(error) if !is_https(endpoint) && self.speaks_tls(endpoint).await => {
+            Err(error) if !endpoint.is_https() && self.speaks_tls(endpoint).await => {
                 let https = endpoint.with_scheme(Scheme::Https);
                 let problem = format!("`{endpoint}` speaks https, not plain http");
                 rejected(
@@ -168,7 +167,7 @@ impl Cluster {
     /// Whether the server closes connections right after their handshake. A member that is stopping does that too, but
     /// only once.
     async fn hangs_up(&self, endpoint: &Url, first: &(dyn Error + Send + Sync + 'static)) -> bool {
-        let has_certificate = is_https(endpoint) && !self.connector.tls.own.is_empty();
+        let has_certificate = endpoint.is_https() && !self.connector.tls.own.is_empty();
         if !has_certificate || !is_hang_up(first) {
             return false;
         }
@@ -191,7 +190,7 @@ impl Cluster {
             let message = causes(error).last().map_or_else(String::new, ToString::to_string);
             // etcd closes a TLS connection to its plain port with an end of file or a reset.
             let is_closed = message.contains("handshake eof") || message.contains("reset by peer");
-            return if is_https(endpoint) && is_closed {
+            return if endpoint.is_https() && is_closed {
                 rejected(without_tls(endpoint))
             } else if message.contains("invalid HTTP") {
                 rejected(not_etcd(endpoint).detail(message))

@@ -17,7 +17,7 @@ use super::connect::Encoding;
 use super::login::is_auth_error;
 use super::network::Port;
 use super::{Cluster, error_message, timeouts};
-use crate::base::url::{Scheme, Url};
+use crate::base::url::Url;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::Values;
@@ -210,7 +210,7 @@ impl Cluster {
             leader: live.leads(member),
             leaderless: member.health == Health::Leaderless && !member.is_too_slow(),
             contact,
-            peer_tls: member.peer_urls.iter().any(|url| url.scheme() == Some(Scheme::Https)),
+            peer_tls: member.peer_urls.iter().any(Url::is_https),
             open_url: Box::pin(self.open_url(member)).await,
             settings: settings::tuning(
                 &arguments.unwrap_or_default(),

@@ -16,7 +16,7 @@ use crate::cluster::observation::LiveMember;
 impl Cluster {
     /// Fails if the member at these URLs rejects the client certificate. A member that is down rejects none.
     pub(crate) async fn check_certificate(&self, urls: &Urls) -> Result<(), Finding> {
-        let Some(url) = urls.iter().find(|url| super::is_https(url)) else { return Ok(()) };
+        let Some(url) = urls.iter().find(|url| url.is_https()) else { return Ok(()) };
         let Err(error) = self.status(url).await else { return Ok(()) };
         let why = self.explain(url, &error).await.finding;
         if why.code == code::CERTIFICATE_REJECTED { Err(why) } else { Ok(()) }

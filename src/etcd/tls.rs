@@ -14,7 +14,6 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore};
 
 use super::Settings;
-use super::connection_settings::is_https;
 use crate::base::finding::Finding;
 use crate::base::help::Remedy;
 use crate::base::p521;
@@ -106,7 +105,7 @@ fn trust(settings: &Settings, files: &PemFiles) -> Result<TrustStore, Finding> {
             roots.add_parsable_certificates(named.iter().cloned());
         }
         // Load the system's CAs only if needed: that takes longer than a whole observation.
-        None if settings.endpoints.iter().chain(&settings.members).any(is_https) => {
+        None if settings.endpoints.iter().chain(&settings.members).any(Url::is_https) => {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
         None => {}

@@ -6,7 +6,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 
 use crate::base::finding::{Finding, Severity, permit};
-use crate::base::url::Scheme;
+use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
@@ -193,7 +193,7 @@ fn check_key_pairs(plan: &Document, jobs: &[Job]) -> Vec<Finding> {
                 );
         // The paths may also be in the host's own settings.
         let mut urls = entries.flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
-        let has_tls = !pairs.is_empty() || urls.any(|url| url.scheme() == Some(Scheme::Https));
+        let has_tls = !pairs.is_empty() || urls.any(Url::is_https);
         return Vec::from_iter(has_tls.then_some(unchecked));
     }
     let paths = pairs.iter().map(|(certificate, key)| (Path::new(certificate), Path::new(key)));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use strum::{EnumIter, IntoEnumIterator as _};
 
 use crate::base::finding::{Finding, code};
-use crate::base::url::Scheme;
+use crate::base::url::Url;
 use crate::cluster::observation::LiveMember;
 use crate::config::{Key, Values};
 use crate::evidence::given_settings::{GivenSettings, settings_of};
@@ -61,7 +61,7 @@ pub(super) fn in_file(
 ) -> Vec<Finding> {
     let mut all =
         plan.base.members.iter().flat_map(|it| it.client_urls.iter().chain(&it.peer_urls));
-    if all.all(|url| url.scheme() != Some(Scheme::Https)) {
+    if all.all(|url| !url.is_https()) {
         return Vec::new();
     }
     let of_start = |job: &Job| {
@@ -145,8 +145,7 @@ fn protections(values: &Values) -> BTreeSet<Protection> {
     let has_tls = |settings: &[&'static str]| {
         let all = settings.iter().flat_map(|name| urls(values, &Key::named(name)).to_vec());
         let all: Vec<_> = all.filter(|url| !url.is_socket()).collect();
-        all.iter().any(|url| url.scheme() == Some(Scheme::Https))
-            && all.iter().all(|url| url.scheme() == Some(Scheme::Https) || url.is_localhost())
+        all.iter().any(Url::is_https) && all.iter().all(|url| url.is_https() || url.is_localhost())
     };
     let checks = |[authority, demand]: [&str; 2]| {
         values.get(authority).is_some_and(|file| !file.is_empty())

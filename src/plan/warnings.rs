@@ -4,7 +4,7 @@
 
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::{Flag, Hint};
-use crate::base::url::Scheme;
+use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
@@ -162,7 +162,7 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
     let mut lacking = Vec::new();
     for (urls, certificate, automatic) in sides {
         let is_set = [certificate, automatic].iter().any(|name| entry.host.env.contains_key(*name));
-        if !is_set && urls.iter().any(|url| url.scheme() == Some(Scheme::Https)) {
+        if !is_set && urls.iter().any(Url::is_https) {
             lacking.push(format!("`{certificate}`"));
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint};
-use crate::base::url::{Scheme, Urls};
+use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::model::Member;
@@ -72,7 +72,7 @@ pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
 ///
 /// No API shows which members have certificates. The only evidence is a member that already uses https.
 pub(super) fn certificates_come_first(case: &Case<'_>) -> Option<Finding> {
-    let has_tls = |urls: &Urls| urls.iter().any(|url| url.scheme() == Some(Scheme::Https));
+    let has_tls = |urls: &Urls| urls.iter().any(Url::is_https);
     when(has_tls(new_peer_urls(case)?))?;
     when(!case.cluster.members.values().any(|member| has_tls(&member.peer_urls)))?;
     let (other, _) = case.other_members().next()?;

@@ -66,7 +66,7 @@ impl Unpublished<'_> {
 }
 
 fn is_plain(url: &Url) -> bool {
-    url.scheme() != Some(Scheme::Https)
+    !url.is_https()
 }
 
 #[cfg(test)]

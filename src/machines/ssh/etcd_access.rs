@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::base::amount::{now, seconds};
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::url::{Scheme, Url, Urls};
+use crate::base::url::{Url, Urls};
 use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
 use crate::machines::Terminal;
@@ -169,9 +169,7 @@ impl Gateway {
 /// A certificate that the operator has named overrides that of a host.
 pub(crate) fn needs_credentials(settings: &Settings) -> bool {
     let mut urls = settings.endpoints.iter().chain(&settings.members);
-    settings.cert_file.is_none()
-        && settings.key_file.is_none()
-        && urls.any(|url| url.scheme() == Some(Scheme::Https))
+    settings.cert_file.is_none() && settings.key_file.is_none() && urls.any(Url::is_https)
 }
 
 fn with_way_out(why: Finding) -> Finding {

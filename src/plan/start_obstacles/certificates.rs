@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
 use crate::base::help::Remedy;
-use crate::base::url::{Scheme, Url, Urls};
+use crate::base::url::{Url, Urls};
 use crate::config::{Credential, Key};
 use crate::evidence::hosts::{Certificate, FileState, KeyPair};
 use crate::evidence::peer_certificates::Lack;
@@ -24,7 +24,7 @@ pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
     ];
     let lacking = sides.into_iter().filter(|(listen, certificate, automatic)| {
         start.facts.stored.is_some()
-            && urls(start.values, &Key::named(listen)).iter().any(is_https)
+            && urls(start.values, &Key::named(listen)).iter().any(Url::is_https)
             && start.get(certificate).is_none()
             && !start.get(automatic).is_some_and(Key::is_true)
     });
@@ -169,7 +169,7 @@ fn check_dates(start: &Start<'_>, setting: &str) -> Option<Finding> {
 
 fn check_host_name(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
     let (path, certificate) = certificate(start, setting)?;
-    let host = urls.iter().find(|url| is_https(url))?.host();
+    let host = urls.iter().find(|url| url.is_https())?.host();
     (!certificate.is_for(host)).then(|| {
         let help = format!("issue a certificate with `{host}` among its subject alternative names");
         start
@@ -181,7 +181,7 @@ fn check_host_name(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Find
 
 fn check_server_usage(start: &Start<'_>, setting: &str, urls: &Urls) -> Option<Finding> {
     let (path, certificate) = certificate(start, setting)?;
-    (certificate.lacks_server_auth && urls.iter().any(is_https)).then(|| {
+    (certificate.lacks_server_auth && urls.iter().any(Url::is_https)).then(|| {
         start
             .refusal(format!("the certificate `{path}` {}", Lack::ServerAuth))
             .help(Lack::ServerAuth.remedy())
@@ -196,7 +196,7 @@ fn check_client_usage(start: &Start<'_>) -> Option<Finding> {
     let is_asked_for = start.job.is_new()
         || start.get("ETCD_PEER_TRUSTED_CA_FILE").is_some()
         || start.get("ETCD_PEER_CLIENT_CERT_AUTH").is_some_and(Key::is_true);
-    let has_tls = start.job.entry.iter().any(|entry| entry.peer_urls.iter().any(is_https));
+    let has_tls = start.job.entry.iter().any(|entry| entry.peer_urls.iter().any(Url::is_https));
     (!certificate.is_for_clients && is_asked_for && has_tls).then(|| {
         start
             .refusal(format!("its peers would reject the certificate `{path}`"))
@@ -220,8 +220,4 @@ fn is_read(start: &Start<'_>, path: &str) -> bool {
 
 fn is_certificate(key: &Key) -> bool {
     key.as_str().ends_with("CERT_FILE") || key.as_str().ends_with("CA_FILE")
-}
-
-fn is_https(url: &Url) -> bool {
-    url.scheme() == Some(Scheme::Https)
 }

@@ -4,7 +4,7 @@
 //! rotation that comes too early.
 
 use crate::base::finding::Finding;
-use crate::base::url::Scheme;
+use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::config::{Key, Values};
 use crate::evidence::certificates::AFTER_THE_CA;
@@ -69,7 +69,7 @@ pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Fin
 /// Why a connection from `client` to `server` fails.
 fn handshake_failure(client: &Peer<'_>, server: &Peer<'_>) -> Option<HandshakeFailure> {
     let listeners = urls(&server.values, &Key::named("ETCD_LISTEN_PEER_URLS"));
-    if !listeners.iter().all(|url| url.scheme() == Some(Scheme::Https)) || listeners.is_empty() {
+    if !listeners.iter().all(Url::is_https) || listeners.is_empty() {
         return None;
     }
     let shown = if client.has(PEER_CLIENT) { PEER_CLIENT } else { PEER };
