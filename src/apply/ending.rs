@@ -11,7 +11,7 @@ use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::keys::last_apply::{self, ApplyState};
 use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _};
 use crate::base::exit_code::Exit;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::{AlarmKind, Op};
@@ -162,8 +162,7 @@ impl Outcome {
             .alarms
             .extend(alarms.into_iter().filter(|alarm| live.disturbances.contains_key(alarm)));
         let alarms = outcome.alarms.iter().filter_map(|alarm| live.disturbance(*alarm));
-        let as_warning = |finding| Finding { severity: Severity::Warning, ..finding };
-        outcome.findings.extend(alarms.map(as_warning).chain(nearly_full(&live)));
+        outcome.findings.extend(alarms.map(Finding::into_warning).chain(nearly_full(&live)));
         let disarms = |step: &Step| step.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
         let frees = |step: &Step| matches!(step.op(), Op::Defragment { .. });
         if plan.steps.iter().any(disarms) && plan.steps.iter().any(frees) {
@@ -215,7 +214,7 @@ impl Outcome {
         if plan.base.disturbances.contains_key(&Disturbance::ListsDiffer)
             && let Some(lasting) = live.disturbance(Disturbance::ListsDiffer)
         {
-            self.findings.push(Finding { severity: Severity::Warning, ..lasting });
+            self.findings.push(lasting.into_warning());
             self.shortfall = Some(Shortfall::Unhealthy);
         }
     }

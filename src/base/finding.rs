@@ -135,6 +135,14 @@ impl Finding {
         self
     }
 
+    pub(crate) fn into_warning(self) -> Self {
+        Self { severity: Severity::Warning, ..self }
+    }
+
+    pub(crate) fn into_error(self) -> Self {
+        Self { severity: Severity::Error, ..self }
+    }
+
     pub(crate) fn hints(&self) -> impl Iterator<Item = Hint> {
         self.help.iter().map(Text::hint)
     }

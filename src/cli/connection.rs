@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use clap::{Args, ValueHint};
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
@@ -89,8 +89,7 @@ impl Connection {
         let settings = self.merged(None, Self::etcdctl().only_user())?;
         let finding =
             Gateway::discover(host, ssh.settings(), settings, reads_hosts, Arc::new(console));
-        let as_error = |why| Finding { severity: Severity::Error, ..why };
-        let (cluster, route) = Box::pin(finding).await.map_err(as_error)?;
+        let (cluster, route) = Box::pin(finding).await.map_err(Finding::into_error)?;
         let file = cluster.as_ref().ok().and_then(|cluster| cluster.settings().cert_file.as_ref());
         if let Some(file) = file.filter(|_| route.access.credentials) {
             console.note(format!(
@@ -98,7 +97,7 @@ impl Connection {
                 file.display()
             ));
         }
-        Ok((cluster.map_err(as_error), route))
+        Ok((cluster.map_err(Finding::into_error), route))
     }
 
     /// Whether the file has the key read from a host, and no flag overrides that.

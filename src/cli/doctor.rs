@@ -33,9 +33,7 @@ use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
 pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>> {
     let mut checkup = match &args.backup {
-        Some(path) => {
-            of_backup(path).map_err(|why| Finding { severity: Severity::Error, ..why })?
-        }
+        Some(path) => of_backup(path).map_err(Finding::into_error)?,
         None => block_on(Box::pin(of_cluster(args, console)))?,
     };
     if args.format != DoctorFormat::Json {

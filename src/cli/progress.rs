@@ -151,8 +151,7 @@ impl Operator for ProgressView {
                 if self.done == self.steps.len()
                     && findings.iter().all(|finding| finding.code != code::NOT_DESTROYED) =>
             {
-                let as_warning =
-                    |finding: &Finding| Finding { severity: Severity::Warning, ..finding.clone() };
+                let as_warning = |finding: &Finding| finding.clone().into_warning();
                 self.console.report(&findings.iter().map(as_warning).collect::<Vec<_>>());
             }
             // A run that removes a learner again has undone some steps.

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::backend::journal::{self, LineKind, ShownLine};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cli::args::{Format, Show};
 use crate::cli::console::Console;
@@ -46,7 +46,7 @@ fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
         }
         match journals::runs(&path) {
             Ok(more) => runs.extend(more),
-            Err(why) => console.report(&[Finding { severity: Severity::Warning, ..why }]),
+            Err(why) => console.report(&[why.into_warning()]),
         }
     }
     runs.sort_by(|one, other| one.started_at.cmp(&other.started_at));

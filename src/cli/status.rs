@@ -223,7 +223,7 @@ fn exit(status: &Status) -> Exit {
 
 fn warn_of_hosts(hosts: &[HostStatus], risks: Vec<Finding>, console: Console) {
     let mut warnings = HostStatus::warnings(hosts);
-    let risks = risks.into_iter().map(|risk| Finding { severity: Severity::Warning, ..risk });
+    let risks = risks.into_iter().map(Finding::into_warning);
     warnings.extend(risks.filter(|risk| !warnings.contains(risk)).collect::<Vec<_>>());
     if env::var_os("ETCDPLAN_HOST_PROGRAM").is_some_and(|program| !program.is_empty()) {
         warnings.retain(|warning| warning.code != code::NO_HOST_PROGRAM);

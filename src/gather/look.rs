@@ -33,9 +33,8 @@ pub(crate) async fn look_and_tell(
     already: Duration,
     tell: &mut (dyn FnMut(&Observation) + Send),
 ) -> Result<Observation, Vec<Finding>> {
-    let as_error = |finding| Finding { severity: Severity::Error, ..finding };
     let live = look_until_settled(cluster, already, tell).await;
-    live.map_err(|findings| findings.into_iter().map(as_error).collect())
+    live.map_err(|findings| findings.into_iter().map(Finding::into_error).collect())
 }
 
 /// Observes the cluster once, or until it is known whether a member that does not answer is silent.

@@ -36,12 +36,11 @@ pub async fn survey(
     let began = cluster.now();
     remains.survey.observed_at = cluster.date();
     let mut disks = while_counting_traffic(cluster, hosts.inspect_disks(topology)).await;
-    let warning = |finding| Finding { severity: Severity::Warning, ..finding };
     // The plan reports a lost host. But if that host answers, the operator must hear why its disk was not read.
     let is_lost =
         |name: &Name| remains.survey.lost.contains(name) && disks.hosts.unreachable.contains(name);
     disks.failures.retain(|name, _| !is_lost(name));
-    on_failures(disks.failures.values().cloned().map(warning).collect());
+    on_failures(disks.failures.values().cloned().map(Finding::into_warning).collect());
     disks.inspections.extend(by_hand);
     let on_disks = add_disks(&mut remains, disks);
     let served = add_members(&mut remains, topology, cluster, began).await?;

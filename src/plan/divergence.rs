@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -51,7 +51,7 @@ pub(super) fn warning(plan: &Document) -> Option<Finding> {
     let (divergence, live) = (plan.requires.divergence.as_ref()?, &plan.base);
     let differing = divergence.differing(live);
     if differing.iter().any(|member| plan.goal().members.contains_key(&plan.name(member))) {
-        return Some(Finding { severity: Severity::Warning, ..divergence.finding(live) });
+        return Some(divergence.finding(live).into_warning());
     }
     let (kept, lost) = (names(divergence.trusted(live), ", "), names(differing, ", "));
     let why = if divergence.trust.is_some() { "as `--trust` says" } else { "the majority" };

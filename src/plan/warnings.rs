@@ -2,7 +2,7 @@
 //!
 //! They are all derived from the plan itself, so `apply` shows those that a saved plan lacks.
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
@@ -49,7 +49,7 @@ pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
         lasting.disturbances.remove(&Disturbance::Downgrade);
     }
     let troubles = troubles(&lasting).into_iter();
-    let troubles = troubles.map(|trouble| Finding { severity: Severity::Warning, ..trouble });
+    let troubles = troubles.map(Finding::into_warning);
     of_the_plan.into_iter().flatten().chain(members).chain(troubles).collect()
 }
 

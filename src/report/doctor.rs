@@ -110,7 +110,7 @@ impl Checkup {
         explained: &[MemberId],
     ) -> Self {
         let live = &status.live;
-        let as_error = |finding: &Finding| Finding { severity: Severity::Error, ..finding.clone() };
+        let as_error = |finding: &Finding| finding.clone().into_error();
         let versions: BTreeSet<_> =
             live.members.iter().filter_map(|member| member.version).collect();
         let mut findings: Vec<_> = by_cause(live, &status.findings).iter().map(as_error).collect();

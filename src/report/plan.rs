@@ -1,6 +1,6 @@
 //! Builds the report of a plan, or of a failure to make one.
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cluster::member::Health;
 use crate::cluster::quorum::Standing;
@@ -81,7 +81,7 @@ pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
 /// The problems of a cluster for which nothing is planned. Without them, `No changes.` would read as "all is well".
 fn unreported(problems: &[Finding], plan: &Document) -> impl Iterator<Item = Finding> {
     let is_new = |problem: &&Finding| plan.findings.iter().all(|known| known.code != problem.code);
-    let as_warning = |problem: &Finding| Finding { severity: Severity::Warning, ..problem.clone() };
+    let as_warning = |problem: &Finding| problem.clone().into_warning();
     problems.iter().filter(is_new).map(as_warning)
 }
 

@@ -74,7 +74,7 @@ impl Status {
     pub(crate) fn compared(mut self, data: Comparison) -> Self {
         if let Some(divergence) = data.by_majority() {
             let finding = divergence.finding(&self.live);
-            self.findings.insert(0, Finding { severity: Severity::Error, ..finding });
+            self.findings.insert(0, finding.into_error());
         }
         Self { data, ..self }
     }
@@ -242,7 +242,7 @@ pub(super) fn check_advice(findings: &mut [Finding], advisor: Advisor<'_>, incid
 /// What is wrong with a live cluster, and then with its members.
 pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     let troubles = troubles(live).into_iter();
-    let troubles = troubles.map(|trouble| Finding { severity: Severity::Error, ..trouble });
+    let troubles = troubles.map(Finding::into_error);
     let members = live.members.iter().filter(|member| is_down(member));
     troubles.chain(members.map(|member| down(live, member))).collect()
 }

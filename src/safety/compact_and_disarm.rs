@@ -1,7 +1,7 @@
 //! What compacting and disarming need besides a quorum.
 
 use crate::base::amount::Size;
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint, Members};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -40,7 +40,7 @@ pub(crate) fn alarm_is_back(evidence: &NamedEvidence) -> Finding {
         Some(Finding { message: raised.message.clone(), ..finding })
     });
     let again = || raised.detail("a write did not fit into the quota, so run `--free-space` again");
-    Finding { severity: Severity::Error, ..explained.unwrap_or_else(again) }
+    explained.unwrap_or_else(again).into_error()
 }
 
 /// `assumed_quota` stands in for the quota of the members that do not report theirs.

@@ -77,8 +77,7 @@ impl UnpackedBackup {
     /// Reads the database with one of the functions of `keyspace.rs`.
     pub(crate) fn scan<T>(&self, read: impl FnOnce(&File) -> io::Result<T>) -> Result<T, Finding> {
         let file = File::open(self.path()).map_err(unreadable(self.source()))?;
-        read(&file)
-            .map_err(|error| Finding { severity: Severity::Error, ..broken(self.source(), error) })
+        read(&file).map_err(|error| broken(self.source(), error).into_error())
     }
 }
 

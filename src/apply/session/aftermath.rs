@@ -3,7 +3,7 @@
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::backend::{Backend, Etcd as _};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::cluster::member::Health;
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::LiveMember;
@@ -40,7 +40,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Err(_) if has_answered => self.progress.seen.standing(),
             Err(why) => {
                 let hidden = why.into_iter().find(|why| why.code == code::NO_TUNNEL);
-                let warning = hidden.map(|why| Finding { severity: Severity::Warning, ..why });
+                let warning = hidden.map(Finding::into_warning);
                 return Aftermath { standing: None, warnings: Vec::from_iter(warning) };
             }
         };

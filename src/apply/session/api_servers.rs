@@ -15,7 +15,7 @@ use crate::apply::session::Session;
 use crate::apply::session::when_to_lock::LONG_ABSENCE;
 use crate::backend::{Backend, Clock as _, HostOperations as _};
 use crate::base::amount::TimeSpan;
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::op::Op;
@@ -129,10 +129,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             }
             Err(why) => {
                 self.chores.api_servers.note(paused, true);
-                self.chores
-                    .api_servers
-                    .warnings
-                    .push(Finding { severity: Severity::Warning, ..why });
+                self.chores.api_servers.warnings.push(why.into_warning());
             }
         }
         Ok(())
@@ -192,7 +189,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let waited =
             self.await_api_servers(None, self.limits.step_timeout.min(START_TIMEOUT)).await;
         let warnings = &mut self.chores.api_servers.warnings;
-        warnings.extend(waited.err().map(|why| Finding { severity: Severity::Warning, ..why }));
+        warnings.extend(waited.err().map(Finding::into_warning));
         // Backing out keeps the old data. A plan that adds members is the rest of a restore.
         if !self.plan.has_step(|op| op.replaces_cluster() || matches!(op, Op::AddLearner { .. })) {
             return Ok(());

@@ -10,7 +10,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::Session;
 use crate::backend::keys::out_of_service;
 use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
@@ -148,6 +148,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let say = &mut |line: Text| self.operator.show(Event::Output(&line));
         let running = self.backend.hosts().run_hook(self.plan, call, self.limits.step_timeout, say);
         let ended = self.limits.clone().unless_aborted(line.as_str(), running, &*self.etcd).await;
-        ended.map_err(|failed| Finding { severity: Severity::Error, ..failed })
+        ended.map_err(Finding::into_error)
     }
 }

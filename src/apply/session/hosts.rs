@@ -94,7 +94,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             // After *not yet*, the run would restart the member again.
             if self.now().saturating_sub(began) >= self.limits.step_timeout {
                 let waited = format!("waited for {}", TimeSpan(self.limits.step_timeout));
-                return Err(Finding { severity: Severity::Error, ..missing }.detail(waited));
+                return Err(missing.into_error().detail(waited));
             }
             self.operator.show(Event::Wait(&[missing]));
             self.rest(PROBE_INTERVAL).await;

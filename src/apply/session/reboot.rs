@@ -97,7 +97,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Err(_) if is_requested && self.may_have_gone_down(member).await => {}
             Err(obstacle) => {
                 let detail = format!("the host of {member} was not rebooted");
-                return Err(Finding { severity: Severity::Error, ..obstacle }.detail(detail));
+                return Err(obstacle.into_error().detail(detail));
             }
         }
         Ok(())

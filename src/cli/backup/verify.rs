@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::task::spawn_blocking;
 
 use crate::base::amount::{Size, date, latency, now, seconds};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cli::Exit;
 use crate::cli::activity;
@@ -196,7 +196,7 @@ async fn read(path: &Path) -> Result<(UnpackedBackup, Contents, Verified), Findi
         Ok((file, contents, verified))
     });
     let read = read.await.map_err(|error| Finding::error("E0002", error))?;
-    read.map_err(|finding| Finding { severity: Severity::Error, ..finding })
+    read.map_err(Finding::into_error)
 }
 
 /// Opens a backup with the etcd tool that would restore it.

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::base::amount::{now, seconds};
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
 use crate::etcd::{Cluster, PemFiles, Settings, Tunnels, no_tunnel};
 use crate::evidence::hosts::variables;
@@ -112,7 +112,7 @@ impl Gateway {
             }
         }
         if self.is_tunnelled && !self.tunnels.reaches_any_host() {
-            return Err(Finding { severity: Severity::Error, ..no_tunnel(failures) });
+            return Err(no_tunnel(failures).into_error());
         }
         Err(with_way_out(
             Finding::error(code::NO_CERTIFICATE, "no host provides a client certificate")
@@ -173,8 +173,7 @@ pub(crate) fn needs_credentials(settings: &Settings) -> bool {
 }
 
 fn with_way_out(why: Finding) -> Finding {
-    Finding { severity: Severity::Error, ..why }
-        .help("to use a certificate on this machine: `--cacert`, `--cert` and `--key`")
+    why.into_error().help("to use a certificate on this machine: `--cacert`, `--cert` and `--key`")
 }
 
 /// The member of a host that has one of these client URLs.

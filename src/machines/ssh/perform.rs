@@ -195,7 +195,7 @@ impl SshDriver {
         };
         // The warnings were shown before the first step.
         if let Some(obstacle) = obstacles(&start).into_iter().find(Obstacle::is_certain) {
-            return Err(Finding { severity: Severity::Error, ..obstacle.finding });
+            return Err(obstacle.finding.into_error());
         }
         if let Some(stored) = &facts.stored
             && job.begins_a_cluster()

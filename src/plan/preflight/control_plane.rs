@@ -1,6 +1,6 @@
 //! What a plan does to a Kubernetes control plane on the members' hosts, and what it leaves to kubeadm.
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint, Verb};
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
@@ -30,7 +30,7 @@ impl Reviewer<'_> {
         if plan.steps.iter().any(|step| step.op().starts()) {
             let broken =
                 hosts.api_certificates().filter(|finding| finding.code == code::API_CERTIFICATE);
-            findings.extend(broken.map(|found| Finding { severity: Severity::Warning, ..found }));
+            findings.extend(broken.map(Finding::into_warning));
         }
         findings
     }
