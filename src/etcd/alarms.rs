@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use etcd_client::Client;
 
-use super::Cluster;
-use super::timeouts;
+use super::{Cluster, timeouts};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, Observation};
 

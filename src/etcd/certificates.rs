@@ -14,9 +14,8 @@ use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::Cluster;
-use super::timeouts;
 use super::tls::{HandshakeResult, PemFiles, UNSUPPORTED_KEY, parsed};
+use super::{Cluster, timeouts};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::observation::{LiveMember, Observation};

@@ -17,8 +17,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::login::is_auth_error;
-use super::timeouts;
-use super::{Cluster, error_message};
+use super::{Cluster, error_message, timeouts};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::member::ClusterId;

@@ -6,8 +6,7 @@ use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, MemberAddOptions
 use tokio::time::Instant;
 
 use super::login::is_auth_error;
-use super::timeouts;
-use super::{Cluster, error_message, is_late};
+use super::{Cluster, error_message, is_late, timeouts};
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint, Members};
 use crate::cluster::action::MemberCall;

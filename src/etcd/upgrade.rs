@@ -6,8 +6,7 @@ use etcd_client::{AlarmAction, AlarmType, Client, Error};
 use futures_util::future::join_all;
 
 use super::connect::Encoding;
-use super::timeouts;
-use super::{Cluster, error_message, with_timeout};
+use super::{Cluster, error_message, timeouts, with_timeout};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::observation::{LiveMember, Observation};

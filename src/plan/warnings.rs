@@ -11,8 +11,7 @@ use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::host_names::listens_wider;
-use crate::plan::quotas;
-use crate::plan::{Plan, Step};
+use crate::plan::{Plan, Step, quotas};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 

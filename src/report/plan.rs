@@ -10,8 +10,7 @@ use crate::report::finding_order::rank;
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
-use crate::report::{Depth, Reader, Report, code};
-use crate::report::{notes, routine};
+use crate::report::{Depth, Reader, Report, code, notes, routine};
 
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub fn of_plan(plan: &Document) -> Report {

@@ -9,8 +9,7 @@ use crate::evidence::recording::Recording;
 use crate::plan::less_tls;
 use crate::plan::make::make;
 use crate::plan::request::Request;
-use crate::topology::DataPolicy;
-use crate::topology::DriverKind;
+use crate::topology::{DataPolicy, DriverKind};
 
 const CA: &str = "ETCD_TRUSTED_CA_FILE";
 

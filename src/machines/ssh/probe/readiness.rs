@@ -11,12 +11,11 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::secret_values;
 use crate::machines::script::guard_variables;
-use crate::machines::ssh::probe::disks;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::session::{Answer, question};
 use crate::machines::ssh::probe::target::Target;
-use crate::machines::ssh::probe::{boot, key_pair, parse, selinux};
+use crate::machines::ssh::probe::{boot, disks, key_pair, parse, selinux};
 use crate::machines::trial_start;
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 use crate::storage::first_index;
