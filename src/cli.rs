@@ -55,7 +55,8 @@ pub fn main() -> ExitCode {
     bug_report::explain_panics();
     // Installed completion scripts of the first release ask the program on every TAB.
     clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
-    let mut words: Vec<_> = env::args_os().collect();
+    let typed: Vec<_> = env::args_os().collect();
+    let mut words = typed.clone();
     let default_file = guesses::refuse_misread_flag(&words)
         .and_then(|()| default_file::add_to(&mut words, Cli::command()));
     let matches = Cli::command().try_get_matches_from(&words);
@@ -74,7 +75,7 @@ pub fn main() -> ExitCode {
                 activity::display(console.can_redraw);
             }
             if let Some(file) = default_file {
-                console.early_result(format!("Using `{}`.", file.display()));
+                console.note(format!("Using `{}`.", file.display()));
             }
             console.report(guesses::surprising_path(&cli.command).as_slice());
             if cli.command.reads_cluster() {
@@ -82,7 +83,7 @@ pub fn main() -> ExitCode {
             }
             log.map_err(Vec::from).and_then(|()| run(&cli.command, console))
         }
-        (_, Err(error)) => help(&error, &words, console),
+        (_, Err(error)) => help(&error, &typed, console),
     };
     activity::set(None);
     ExitCode::from(ended.unwrap_or_else(|findings| console.fail(&findings)).code())

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 
+use clap::Subcommand as _;
 use clap::error::{ContextKind, ErrorKind};
 
 use crate::base::finding::{Finding, code};
@@ -10,13 +11,16 @@ use crate::report::pasteable_commands;
 
 /// Replaces the parser's error, if the word that it has rejected is in the table.
 pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Finding> {
-    if error.kind() == ErrorKind::InvalidSubcommand {
-        let unknown = error.get(ContextKind::InvalidSubcommand)?.to_string();
-        let typed = || names(words).skip_while(|word| *word != unknown);
-        return answer("command", words, |guess| {
-            guess.split(' ').eq(typed().take(guess.split(' ').count()))
-        });
-    }
+    let words = texts(words);
+    let is_known = |word: &&str| Command::has_subcommand(word);
+    // etcdctl also takes flags before its command.
+    let mut starts = (0..words.len()).take_while(|at| !words.get(*at).is_some_and(is_known));
+    let command = starts.find_map(|at| {
+        let rest = words.get(at..)?;
+        row(|guess| {
+            !guess.starts_with('-') && rest.starts_with(&guess.split(' ').collect::<Vec<_>>())
+        })
+    });
     let rejected =
         error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument);
     // The parser reads `-json` as `-j -s -o -n`.
@@ -24,15 +28,17 @@ pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Find
         rejected.is_some_and(|it| it.to_string() == guess)
             || (guess.len() > 2 && !guess.starts_with("--"))
     };
-    answer("flag", words, |guess| {
-        guess.starts_with('-') && is_rejected(guess) && names(words).any(|word| word == guess)
-    })
+    let flag = words.iter().filter_map(|word| flag(word)).find(|(guess, _)| is_rejected(guess));
+    Some(answer(command.or(flag)?, &words))
 }
 
 /// The parser would accept terraform's `-out=tfplan` as `-o ut=tfplan`.
 pub(super) fn refuse_misread_flag(words: &[OsString]) -> Result<(), Finding> {
-    let is_typed = names(words).take_while(|word| *word != "--").any(|word| word == "-out");
-    answer("flag", words, |guess| is_typed && guess == "-out").map_or(Ok(()), Err)
+    let words = texts(words);
+    let mut flags = words.iter().take_while(|word| **word != "--").filter_map(|word| flag(word));
+    flags
+        .find(|(guess, _)| ["-out", "-output"].contains(guess))
+        .map_or(Ok(()), |row| Err(answer(row, &words)))
 }
 
 /// A warning if a path was probably meant as a format, or a directory as a file.
@@ -53,32 +59,53 @@ pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
             warning.details(has_formats.then_some("`--format` chooses the output format")),
         );
     }
-    let ending = path?.extension()?.to_str()?;
+    let ending = path?.extension().and_then(|it| it.to_str()).unwrap_or_default();
     let is_file_name =
         ["db", "snap", "snapshot", "bak", "gz"].contains(&ending) && !name.ends_with('/');
-    (matches!(command, Command::Backup(_)) && is_file_name).then(|| {
+    (matches!(command, Command::Backup(_))
+        && (is_file_name || ["restore", "list", "save", "create", "status"].contains(&name)))
+    .then(|| {
         Finding::warning("W0001", format!("`{name}` is used as a directory for the backup")).detail(
             format!("to choose the file name, use `- > {}` instead", shell_words::quote(name)),
         )
     })
 }
 
-fn answer(kind: &str, words: &[OsString], is_typed: impl Fn(&str) -> bool) -> Option<Finding> {
+/// A guess, and its hints or the flag that replaces it.
+type Row = (&'static str, &'static str);
+
+fn row(is_typed: impl Fn(&str) -> bool) -> Option<Row> {
     let mut table = include_str!("guesses.txt").lines().filter_map(|line| line.split_once(" => "));
-    let (guess, hints) = table
-        .find_map(|(guesses, hints)| Some((guesses.split(", ").find(|it| is_typed(it))?, hints)))?;
-    let error = Finding::error(code::USAGE, format!("unknown {kind} `{guess}`"));
-    let mut finding = hints.split(" | ").fold(error, Finding::help);
-    let mut words = words.iter().filter_map(|word| word.to_str());
-    let flag = words.find(|word| *word == "-f" || word.starts_with("--file"));
-    if let Some(file) = flag.and_then(|flag| flag.strip_prefix("--file=").or_else(|| words.next()))
-    {
-        pasteable_commands::complete(std::slice::from_mut(&mut finding), file, &[]);
-    }
-    Some(finding)
+    table.find_map(|(guesses, hints)| Some((guesses.split(", ").find(|it| is_typed(it))?, hints)))
 }
 
-/// The words of a command line, without the values after `=`.
-fn names(words: &[OsString]) -> impl Iterator<Item = &str> {
-    words.iter().skip(1).filter_map(|word| word.to_str()?.split('=').next())
+fn flag(word: &str) -> Option<Row> {
+    row(|guess| guess.starts_with('-') && (word == guess || word.split('=').next() == Some(guess)))
+}
+
+fn answer((guess, hints): Row, words: &[&str]) -> Finding {
+    let kind = if guess.starts_with('-') { "flag" } else { "command" };
+    let error = Finding::error(code::USAGE, format!("unknown {kind} `{guess}`"));
+    if hints.starts_with("--") {
+        let corrected = words.iter().flat_map(|word| match flag(word) {
+            Some((guess, own)) if own.starts_with("--") => {
+                word.replacen(guess, own, 1).splitn(2, '=').map(str::to_owned).collect()
+            }
+            _ => vec![(*word).to_owned()],
+        });
+        // A word with a colon may hold a password.
+        let line = Some(shell_words::join(corrected)).filter(|line| !line.contains([':', '`']));
+        let line = line.map(|line| format!(": `etcdplan {line}`")).unwrap_or_default();
+        let hint = format!("use `{}`{line}", hints.replace('=', " "));
+        return error.help(hint);
+    }
+    let mut finding = hints.split(" | ").fold(error, Finding::help);
+    if let Some(file) = words.iter().skip_while(|word| !["-f", "--file"].contains(word)).nth(1) {
+        pasteable_commands::complete(std::slice::from_mut(&mut finding), file, &[]);
+    }
+    finding
+}
+
+fn texts(words: &[OsString]) -> Vec<&str> {
+    words.iter().skip(1).map(|word| word.to_str().unwrap_or("?")).collect()
 }

@@ -57,9 +57,8 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 
 impl Alternative {
     pub(super) fn footnote(self) -> Option<&'static str> {
-        (self == Self::MoveLeader).then_some(
-            "If a member is the leader when its turn comes, `apply` first moves leadership.",
-        )
+        (self == Self::MoveLeader)
+            .then_some("`apply` first moves leadership if a member to stop is the leader.")
     }
 
     pub(super) const fn short(self) -> &'static str {

@@ -116,7 +116,7 @@ fn a_client_port_is_closed_only_if_others_are_open() {
             reach["10.77.0.13:2379"] = json!({ "failed": "timed out" });
             reach["10.77.0.11:2379"] = how.clone();
         }
-        assert_eq!(problems(&evidence).contains("W0733: h3 runs"), is_told);
+        assert_eq!(problems(&evidence).contains("W0733: h3 is running"), is_told);
     }
 }
 

@@ -27,7 +27,7 @@ fn follow(desk: &Desk, told: &str, words: &str) {
         for command in commands.split(" && ") {
             match command.split_once(' ').unwrap() {
                 ("sudo", line) => {
-                    assert!(Command::new("sh").args(["-c", line]).status().unwrap().success())
+                    assert!(Command::new("sh").args(["-c", line]).status().unwrap().success());
                 }
                 (_, line) if line.starts_with("apply") => _ = desk.run(&format!("{line} --yes"), 0),
                 (_, line) if line.starts_with("recover") || line.starts_with("plan") => {
@@ -83,7 +83,7 @@ fn a_restore_is_backed_out_of_until_its_cluster_starts() {
         let status: serde_json::Value =
             serde_json::from_str(&desk.run(&format!("status {FILE} --format json"), 0)).unwrap();
         desk.edit("topology.yaml", "topology.yaml", |file| {
-            file["cluster"]["id"] = status["clusterID"].as_str().unwrap().into()
+            file["cluster"]["id"] = status["clusterID"].as_str().unwrap().into();
         });
         restore_until(desk, 9);
         fs::remove_file(desk.folder.path().join("restore.json")).unwrap();
@@ -165,7 +165,7 @@ fn a_failed_restart_of_the_only_voter_is_named() {
         let desk = &Desk::new(&program);
         desk.start_sandbox(1);
         desk.edit("topology.yaml", "next.yaml", |file| {
-            file["host"]["env"]["ETCD_LOG_OUTPUTS"] = "/nonexistent/etcd.log".into()
+            file["host"]["env"]["ETCD_LOG_OUTPUTS"] = "/nonexistent/etcd.log".into();
         });
         told(desk, "apply -f sandbox/next.yaml --restart all --allow-outage --yes", 5);
         let again = told(desk, "apply -f sandbox/next.yaml --allow-outage --yes", 1);
