@@ -85,7 +85,8 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
             let file = Some(&examined.topology);
             verdict.risks.extend(large_wal(&evidence, &Examination::default(), file));
             let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
-            let traces = unfinished::find(topology, None, evidence.sites());
+            let traces = unfinished::find(topology, None, evidence.sites())
+                .unless_undone(&evidence.reports, examined.asked_at);
             if !is_seen || !verdict.has_a_cause {
                 return Err(unfinished::explain(why, topology));
             }
@@ -184,8 +185,11 @@ async fn measure(
     name_unchecked(&status, &mut seen);
     let name = named.map(|named| named.name.as_str());
     let sites = on_hosts.as_ref().map(|(_, it)| it.evidence.sites()).unwrap_or_default();
-    let traces =
+    let mut traces =
         unfinished::with_keys(unfinished::find(topology, Some(&live), sites), cluster).await;
+    if let Some((_, hosts)) = &on_hosts {
+        traces = traces.unless_undone(&hosts.evidence.reports, hosts.asked_at);
+    }
     status.discount(&traces);
     let Some((mut verdict, examined)) = on_hosts else {
         let mut checkup = Checkup::of_cluster(name, &status, seen, &[]);

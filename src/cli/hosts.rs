@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, absolute};
 
+use crate::base::amount::{now, seconds};
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
 use crate::cli::args::Login;
@@ -37,6 +38,8 @@ pub(super) struct ExaminedHosts {
     pub evidence: HostEvidence,
     pub topology: Topology,
     pub request: Request,
+    /// Before the first probe, in seconds since 1970.
+    pub asked_at: Option<i64>,
     has_file: bool,
 }
 
@@ -56,7 +59,7 @@ impl HostSource<'_> {
         self,
         live: Option<&Observation>,
     ) -> Result<ExaminedHosts, Finding> {
-        let mut known = self.known_members(live);
+        let (mut known, asked_at) = (self.known_members(live), seconds(&now()));
         let read = async |known: &Observation| {
             let (topology, machines) = self.machines(live, known)?;
             let reports = machines.examine(live.unwrap_or(&Observation::default())).await;
@@ -68,6 +71,7 @@ impl HostSource<'_> {
                 evidence,
                 topology: wanted.topology.clone(),
                 request: request_for_advice(wanted),
+                asked_at,
                 has_file: true,
             });
         }
@@ -91,6 +95,7 @@ impl HostSource<'_> {
             evidence,
             topology: topology.unwrap_or(probed),
             request: Request::default(),
+            asked_at,
             has_file: false,
         })
     }

@@ -85,8 +85,13 @@ pub(super) fn report_for(file: &Planned, format: Format, depth: Depth, console: 
     let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
     let mut report = report::of_file(file, reader, depth);
     if format == Format::Text {
-        // A saved plan has an outdated observation, and an apply that goes ahead is the operator's choice.
         if let Ok(PlanView::Current(plan)) = file
+            && (console.invocation.is("plan") || console.invocation.is("apply"))
+            && let Some(warning) = unfinished::commits_restore(plan)
+        {
+            report.findings.insert(0, warning);
+        // A saved plan has an outdated observation, and an apply that goes ahead is the operator's choice.
+        } else if let Ok(PlanView::Current(plan)) = file
             && (console.invocation.is("plan")
                 || (console.invocation.is("apply")
                     && (!plan.applyable || plan.leaves_earlier_work())))

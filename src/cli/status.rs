@@ -64,7 +64,8 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                     (examined.verdict(&Evidence::default()), examined.evidence);
                 let incidents = verdict.incidents.iter_mut().map(|it| &mut it.finding);
                 evidence.sites().adapt_help(incidents.chain(&mut verdict.risks).chain(&mut why));
-                let traces = unfinished::find(topology, None, evidence.sites());
+                let traces = unfinished::find(topology, None, evidence.sites())
+                    .unless_undone(&evidence.reports, examined.asked_at);
                 traces.discount(&mut verdict);
                 traces.withdraw_hints(&mut why);
                 // The causes on the hosts replace the guesses, and only the text shows them.
@@ -95,6 +96,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             let all = HostSource { skips_unlisted: false, ..source };
             let traces =
                 find(if reads_more { all.facts(&live).await? } else { sites.clone() }).await;
+            let traces = traces.unless_undone(&examined.evidence.reports, examined.asked_at);
             traces.discount(&mut verdict);
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);

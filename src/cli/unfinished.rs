@@ -6,7 +6,9 @@ use std::{env, fs};
 
 use crate::backend::journal::{self, Invocation, LineKind};
 use crate::backend::keys::last_apply;
+use crate::base::amount::seconds;
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::Hint;
 use crate::cli::{file, journals};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
@@ -33,13 +35,32 @@ pub(super) fn find<'a>(
     let has_url = |path: &Path| {
         fs::read_to_string(path).is_ok_and(|json| urls.iter().any(|url| json.contains(url)))
     };
-    let latest = paths.iter().filter(|path| has_url(path)).find_map(|path| read(path));
+    let mut runs = paths.iter().filter(|path| has_url(path)).filter_map(|path| read(path));
+    // A start of restored data continues its restore.
+    let latest = runs.next().map(|last| {
+        runs.next().filter(|it| it.end != End::Done && it.is_started_by(&last.plan)).unwrap_or(last)
+    });
     let run = latest.filter(|run| traces.is_current(run)).or_else(|| {
         let id = traces.record()?.plan_id.as_str();
         read(paths.iter().find(|path| journals::plan_id(path) == id)?)
             .filter(|run| traces.is_current(run))
     });
     Traces { run, ..traces }
+}
+
+/// A warning if a plan would start the data of an unfinished restore for the first time.
+pub(super) fn commits_restore(plan: &Document) -> Option<Finding> {
+    let run =
+        plan.is_recovery().then(|| find(Some(&plan.topology), None, Sites::default()).run)??;
+    (run.is_started_by(plan) && !run.is_past_return()).then(|| {
+        Finding::warning(
+            code::UNFINISHED_APPLY,
+            "this plan starts the data of an unfinished restore, and not the old cluster",
+        )
+        .detail("the writes that the restored data lacks are then lost")
+        .details(run.summary)
+        .help(Hint::ask_doctor("to see how to back out instead"))
+    })
 }
 
 /// Adds an unfinished apply to the reasons why no member answers.
@@ -105,7 +126,15 @@ fn read(path: &Path) -> Option<Run> {
         format!("its journal ends at {}: `etcdplan show {}`", lines.last()?.at, plan.plan_id),
     ];
     let command = last.and_then(|it| command(it, &plan));
-    Some(Run { plan, summary: summary.map(Into::into).into(), end, begun, command, by })
+    Some(Run {
+        plan,
+        summary: summary.map(Into::into).into(),
+        end,
+        begun,
+        ended_at: seconds(&lines.last()?.at),
+        command,
+        by,
+    })
 }
 
 /// The command that continues a plan. It comes from the user's own journal, and never from the cluster, to which others

@@ -176,3 +176,23 @@ fn a_failed_restart_of_the_only_voter_is_named() {
         assert_is_settled(desk, FILE);
     }
 }
+
+#[test]
+#[ignore = "long"]
+fn a_restore_that_was_backed_out_of_elsewhere_does_not_come_back() {
+    let desk = &Desk::with_sandbox(&Program::all().pop().unwrap());
+    restore_until(desk, 7);
+    assert!(
+        told(desk, &format!("plan {FILE} --restart all"), 0)
+            .contains("starts the data of an unfinished restore")
+    );
+    let status = told(desk, &format!("status {FILE} --hosts"), 1);
+    let [state, kept] = [".local", "kept"].map(|name| desk.folder.path().join(name));
+    fs::rename(&state, &kept).unwrap();
+    follow(desk, &status, "or, to back out");
+    fs::remove_dir_all(&state).unwrap();
+    fs::rename(&kept, &state).unwrap();
+    signal("-KILL", &pids(desk.folder.path()));
+    let outage = told(desk, &format!("status {FILE} --hosts"), 1);
+    assert!(outage.contains("--restart") && !outage.contains("W0420"), "{outage}");
+}

@@ -61,6 +61,11 @@ impl Hint {
         Self::when("if its data is lost").say("replace it").run(Flag::replace(member))
     }
 
+    pub(crate) fn new_cluster_id(id: impl Display) -> Self {
+        let edit = format!("set `cluster.id` in the file to `{id}`");
+        Self::when("if a recovery has replaced the cluster").say(edit).edits_file()
+    }
+
     pub(crate) fn ask_doctor(purpose: &str) -> Self {
         Self::when(purpose).run(Verb::Doctor.with([Flag::Hosts]))
     }

@@ -1,8 +1,13 @@
 //! What `apply` asks the operator before it changes anything.
 
+use std::io::{self, IsTerminal as _};
+use std::thread;
+use std::time::Duration;
+
 use crate::base::finding::{Finding, code};
 use crate::cli::args::Apply;
 use crate::cli::console::{Console, cancelled};
+use crate::cli::unfinished::commits_restore;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::Step;
@@ -100,10 +105,11 @@ fn needs_name(plan: &Document) -> bool {
 /// The data or the writes that a plan gives up.
 fn loss(plan: &Document) -> Option<String> {
     let stops_writes =
-        plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.limits.allow_outage);
+        plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.base.standing().has_quorum());
     let deletes =
         |step: &Step| matches!(step.op(), Op::Wipe { .. }) && plan.relocated_by(step).is_none();
     let losses = [
+        (commits_restore(plan).is_some(), "That continues an unfinished restore."),
         (restores_backup(plan), "All writes after the backup are lost."),
         (
             !restores_backup(plan) && plan.has_step(Op::replaces_cluster),
@@ -147,6 +153,10 @@ fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<
 fn ask(lines: &[String], lead: &str, answers: &[&str], console: Console) -> Result<(), Finding> {
     let (console, answer) =
         (Console { is_quiet: false, ..console }, answers.first().unwrap_or(&"yes"));
+    // `| tee log` may still be printing the plan, which would bury the prompt.
+    if !io::stdout().is_terminal() {
+        thread::sleep(Duration::from_millis(200));
+    }
     console.note("");
     for line in lines {
         console.note(line);

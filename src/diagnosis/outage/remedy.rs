@@ -96,6 +96,12 @@ impl<'a> Remedies<'a> {
         let mut all: Vec<_> = self.groups().into_iter().filter_map(incident).collect();
         if !self.outage.is_contested {
             self.move_stops_forward(&mut all);
+            // The commands were planned for the cluster on the disks.
+            let named = self.outage.file.topology.cluster.id.filter(|_| self.outage.file.exists);
+            let found = self.outage.cluster.filter(|id| named.is_some_and(|named| named != *id));
+            if let Some((first, id)) = all.first_mut().zip(found) {
+                first.finding.help.insert(0, Hint::new_cluster_id(id).into());
+            }
         }
         all
     }

@@ -5,8 +5,9 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, Health, Name, Role};
 use crate::cluster::observation::{LastApply, LiveMember, Observation};
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{DataState, Site, Sites};
+use crate::evidence::hosts::{DataState, HostReport, Site, Sites};
 use crate::evidence::intent::Intent;
+use crate::plan::Step;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
@@ -20,6 +21,8 @@ pub(crate) struct Run {
     pub end: End,
     /// How many steps were begun.
     pub begun: usize,
+    /// When its journal ends, in seconds since 1970.
+    pub ended_at: Option<i64>,
     /// The command that continues it. `None`: its topology file has changed.
     pub command: Option<String>,
     /// Who ran the plan each time.
@@ -55,13 +58,28 @@ impl Run {
         self.plan.steps.iter().take(self.begun).map(|step| &step.action)
     }
 
+    fn finished_steps(&self) -> impl Iterator<Item = &Step> {
+        self.plan
+            .steps
+            .iter()
+            .take(self.begun.saturating_sub(usize::from(self.end != End::Stopped)))
+    }
+
+    /// Whether a later plan starts the data that this run has restored.
+    pub(crate) fn is_started_by(&self, plan: &Document) -> bool {
+        self.plan.has_step(Op::replaces_cluster)
+            && plan.base.cluster_id == self.plan.goal().id
+            && plan.is_recovery()
+            && !plan.has_step(Op::replaces_cluster)
+    }
+
     /// Whether it stops the whole cluster.
     pub(super) fn ends_cluster(&self) -> bool {
         self.plan.has_step(Op::replaces_cluster) || self.plan.purpose() == Purpose::Destroy
     }
 
     /// Whether the restored cluster may have accepted writes, or the old data was rewritten in place.
-    pub(super) fn is_past_return(&self) -> bool {
+    pub(crate) fn is_past_return(&self) -> bool {
         let is_final = |op: Op<'_>| op.starts() || matches!(op, Op::ForceNewCluster { .. });
         self.ends_cluster() && self.actions().any(|it| is_final(it.op()))
     }
@@ -118,6 +136,33 @@ impl<'a> Traces<'a> {
             }
             (_, Some(live)) => live.members.len() == 1 && plan.goal().members.len() > 1,
         }
+    }
+
+    /// Drops the journal of a restore that was backed out of: a member that it stopped has its old data back, or has run
+    /// on that data since. The hosts were read after the time `asked_at`.
+    pub(crate) fn unless_undone(mut self, hosts: &[HostReport], asked_at: Option<i64>) -> Self {
+        /// Both times are rounded.
+        const SLACK: i64 = 3;
+        self.run.take_if(|run| {
+            let age = asked_at.zip(run.ended_at).map(|(now, then)| now - then);
+            let is_undone = |step: &Step| {
+                let host =
+                    hosts.iter().find(|it| it.site.entry.as_ref() == Some(&step.action.member))?;
+                host.site.owner().filter(|it| it.cluster == run.plan.base.cluster_id)?;
+                match step.op() {
+                    Op::PutAside { .. } => Some(true),
+                    Op::Stop { .. } => {
+                        Some(host.last_start.as_ref()?.seconds?.cast_signed() + SLACK < age?)
+                    }
+                    _ => None,
+                }
+            };
+            run.ends_cluster()
+                && run.end != End::Running
+                && !run.is_past_return()
+                && run.finished_steps().any(|step| is_undone(step) == Some(true))
+        });
+        self
     }
 
     /// The hosts whose API server a restore has stopped.

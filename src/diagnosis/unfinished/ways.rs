@@ -20,6 +20,11 @@ impl Traces<'_> {
             finding.details.extend(self.holder.iter().map(lock));
             return finding.help.push("wait for it to end, or press Ctrl-C where it runs".into());
         }
+        if self.sites.0.is_empty() && self.record().is_none() && !self.has_new_cluster() {
+            let caveat =
+                "if members were started since, this may be outdated: `doctor --hosts` checks that";
+            finding.details.push(caveat.into());
+        }
         let back = if self.is_restore() { self.undo_restore() } else { self.undo_change() };
         finding
             .details
@@ -73,6 +78,9 @@ impl Traces<'_> {
                 _ if self.is_restore() => vec![
                     Hint::when("to continue, which loses the writes that the restored data lacks")
                         .say("apply its saved plan again on the machine where it began"),
+                    Hint::when("if that plan is gone")
+                        .say("plan the recovery again, with the same flags")
+                        .run(Verb::Recover),
                 ],
                 _ => vec![
                     Hint::when("to continue")
@@ -126,8 +134,12 @@ impl Traces<'_> {
         });
         let mut stopped: BTreeSet<_> = old.map(|it| self.name(it)).filter(is_stopped).collect();
         // Without a record of the settings, only the flag undoes those of a restart.
-        let has_settings =
-            self.file.iter().flat_map(|it| &it.members).any(|it| !it.host.env.is_empty());
+        let has_settings = self
+            .file
+            .into_iter()
+            .chain(self.run.as_ref().map(|run| &run.plan.topology))
+            .flat_map(|it| &it.members)
+            .any(|it| !it.host.env.is_empty());
         if restarts
             && has_settings
             && self.intent.as_ref().is_none_or(|it| it.with_new_settings.is_empty())
@@ -228,8 +240,21 @@ impl Traces<'_> {
             MemberSpec { name, peer_urls, client_urls, role: old.role, ..MemberSpec::default() }
         });
         let mut topology = Topology { members: members.collect(), ..file.clone() };
-        topology.cluster.version =
-            file.cluster.version.and(base.members.iter().filter_map(|it| it.version).min());
+        // A file without a version would leave the upgraded members as they are.
+        let old = base.members.iter().filter_map(|it| it.version).min();
+        let is_upgraded = base.members.iter().any(|then| {
+            live.member(then.id)
+                .and_then(|now| now.version)
+                .zip(then.version)
+                .is_some_and(|(now, then)| now != then)
+        });
+        topology.cluster.version = old.filter(|_| is_upgraded || file.cluster.version.is_some());
+        let undo = match old.filter(|_| is_upgraded) {
+            Some(old) => undo.say(format!(
+                "undo any edit of the file, set `cluster.version` to `{old}`, and apply it"
+            )),
+            None => undo,
+        };
         self.accepts(topology, &self.apply(true))
             .then(|| vec![undo.run(self.apply(true)).planned()])
             .ok_or("a plan for the previous file would be refused now")

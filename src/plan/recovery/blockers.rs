@@ -186,14 +186,21 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     };
     let live = roster.survey.live.as_ref().map(|live| (live.cluster_id, "live members".to_owned()));
     let file = roster.topology.cluster.id.map(|id| (id, "`cluster.id` in the file".to_owned()));
-    let found: Vec<_> = roster.members.iter().filter_map(place).chain(live).chain(file).collect();
+    let found: Vec<_> = roster.members.iter().filter_map(place).chain(live).collect();
+    let only =
+        found.first().map(|(id, _)| *id).filter(|first| found.iter().all(|(id, _)| id == first));
+    let found: Vec<_> = found.into_iter().chain(file).collect();
     if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
         return Vec::new();
     }
-    Finding::refusal(code::MIXED_DATA, "the data comes from more than one cluster")
-        .details(found.iter().map(|(id, what)| format!("cluster {id}: {what}")))
-        .help("move data that does not belong here to another place, or correct the file")
-        .into()
+    let new_id = only.map(|id| Hint::new_cluster_id(id).into());
+    Finding {
+        help: new_id.into_iter().collect(),
+        ..Finding::refusal(code::MIXED_DATA, "the data comes from more than one cluster")
+    }
+    .details(found.iter().map(|(id, what)| format!("cluster {id}: {what}")))
+    .help("move data that does not belong here to another place, or correct the file")
+    .into()
 }
 
 /// A member whose data was not found counts as lost only when the operator says so.

@@ -52,6 +52,7 @@ const ALWAYS: &[&str] = &[
     "if it is the right one",
     "if nobody needs that",
     "to downgrade",
+    "if a recovery has replaced the cluster",
     "to start it too",
     "to continue without this member",
     "if the fix needs a restart",
