@@ -1,4 +1,4 @@
-//! A cluster to practise on: etcd processes on this machine, each at an address of its own.
+//! A cluster to practice on: etcd processes on this machine, each at an address of its own.
 //!
 //! It uses the driver `process`, so `plan` and `apply` work on it.
 

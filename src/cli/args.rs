@@ -44,19 +44,19 @@ Terraform's plan and apply for etcd clusters, one safe step at a time.
 <bold,green>Jobs</>    upgrade: set <cyan>cluster.version</>     defragment: <cyan>apply --defragment all</>
         restart: <cyan>apply --restart all</>     restore:    <cyan>recover --backup FILE</>
 
-<bold,green>Change</>  <cyan>plan</>      Show the steps that make the cluster match the topology file
+<bold,green>Change</>  <cyan>plan</>      Show the steps needed for the cluster to match its topology
         <cyan>apply</>     Apply a plan, one step at a time
-        <cyan>show</>      Show a saved plan, or list and open earlier applies
+        <cyan>show</>      Show a saved plan, or list and view previous runs
         <cyan>validate</>  Check topology files without contacting a cluster
 <bold,green>Check</>   <cyan>status</>    Show the members, their health, and how many voters can fail
-        <cyan>doctor</>    Find out why a cluster is down or slow, and what fills it
+        <cyan>doctor</>    Find out why a cluster is down, slow or running out of space
         <cyan>observe</>   Record the state of a cluster, for `plan --live`
         <cyan>adopt</>     Write a topology file from a live cluster
 <bold,green>Rescue</>  <cyan>backup</>    Save a verified copy of the database
         <cyan>recover</>   Plan the recovery of a cluster that lost quorum
         <cyan>inspect</>   Show a data directory's member, cluster and last log index
         <cyan>salvage</>   Rebuild the database from a data directory, replaying its WAL
-<bold,green>Learn</>   <cyan>sandbox</>   Run a local etcd cluster to practise on
+<bold,green>Learn</>   <cyan>sandbox</>   Run a local etcd cluster to practice on
         <cyan>explain</>   Explain an error or warning code, such as E0310
 <cyan>etcdplan COMMAND --help</> has the options. Also: completions, man, schema
 "
@@ -79,7 +79,7 @@ pub(super) struct Cli {
     /// Print only results and errors
     #[arg(short, long, global = true, hide_short_help = true)]
     pub(super) quiet: bool,
-    /// When to use colours
+    /// When to use color
     #[arg(
         long,
         global = true,
@@ -104,17 +104,17 @@ pub(super) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Show the steps that make the cluster match the topology file
+    /// Show the steps needed for the cluster to match its topology
     Plan(Plan),
     /// Apply a plan, one step at a time
     Apply(Apply),
-    /// Show a saved plan, or list and open earlier applies
+    /// Show a saved plan, or list and view previous runs
     Show(Show),
     /// Check topology files without contacting a cluster
     Validate(Validate),
     /// Show the members, their health, and how many voters can fail
     Status(Status),
-    /// Find out why a cluster is down or slow, and what fills it
+    /// Find out why a cluster is down, slow or running out of space
     Doctor(Doctor),
     /// Record the state of a cluster, for `plan --live`
     Observe(Observe),
@@ -128,7 +128,7 @@ pub(super) enum Command {
     Inspect(DataDir),
     /// Rebuild the database from a data directory, replaying its WAL
     Salvage(Salvage),
-    /// Run a local etcd cluster to practise on
+    /// Run a local etcd cluster to practice on
     #[command(subcommand)]
     Sandbox(Sandbox),
     /// Explain an error or warning code, such as E0310
@@ -232,7 +232,7 @@ pub(super) struct Validate {
     /// Same as the positional arguments
     #[arg(short, long, num_args = 1..)]
     pub(super) file: Vec<PathBuf>,
-    /// Include subdirectories, and refuse two files for one cluster
+    /// Include subdirectories; fail if two files define the same cluster
     #[arg(long)]
     pub(super) recursive: bool,
     /// Output format

@@ -37,7 +37,7 @@ pub(super) struct Connection {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     #[arg(env = "ETCDPLAN_CERT", hide_env_values = true)]
     cert: Option<String>,
-    /// Private key of the client certificate
+    /// Client private key
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     #[arg(env = "ETCDPLAN_KEY", hide_env_values = true)]
     key: Option<String>,

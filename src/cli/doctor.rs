@@ -159,11 +159,7 @@ async fn measure(
     if !is_outage {
         status.add_problems_before_window(&before);
     }
-    // The member whose clock is furthest ahead is the first to reject a certificate.
-    let ahead = seen.clocks().map(|(_, seconds)| seconds).max();
-    if let Some((own, ahead)) = seconds(&live.observed_at).zip(ahead) {
-        status.judge_certificates_at(date(own + ahead));
-    }
+    judge_certificates(&mut status, &seen);
     // The snapshot comes after the window, because it loads a disk and the network.
     let keys = if args.no_keys {
         Err("`--no-keys` is set".into())
@@ -211,6 +207,14 @@ async fn measure(
     checkup.check_advice(&examined.topology, &examined.request, &status);
     checkup.add_unfinished(&traces);
     Ok(checkup)
+}
+
+/// The member whose clock is furthest ahead is the first to reject a certificate.
+fn judge_certificates(status: &mut Status, seen: &Examination) {
+    let ahead = seen.clocks().map(|(_, seconds)| seconds).max();
+    if let Some((own, ahead)) = seconds(&status.live.observed_at).zip(ahead) {
+        status.judge_certificates_at(date(own + ahead));
+    }
 }
 
 async fn observe(

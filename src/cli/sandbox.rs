@@ -1,4 +1,4 @@
-//! `etcdplan sandbox`: a local cluster to practise on.
+//! `etcdplan sandbox`: a local cluster to practice on.
 
 use std::path::Path;
 

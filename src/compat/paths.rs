@@ -59,7 +59,7 @@ pub mod recovery {
     pub use crate::compat::running::check_disks;
 }
 
-/// A local cluster to practise on.
+/// A local cluster to practice on.
 pub mod sandbox {
     pub use crate::apply::sandbox::{Sandbox, down, up};
 }

@@ -45,7 +45,7 @@ impl Mistake {
         let expected =
             flag_types::expected(&key.flag()?, value, version).filter(|_| !is_ignored)?;
         let remedy = match value.parse().ok().filter(|_| key.as_str().ends_with("_BYTES")) {
-            Some(Size(bytes)) => format!("write the number of bytes: `{bytes}`"),
+            Some(Size(bytes)) => format!("specify the value in bytes: `{bytes}`"),
             None => "correct it, because etcd does not start with that value".to_owned(),
         };
         Some(Self { problem: format!("`{key}` must be {expected}"), remedy })

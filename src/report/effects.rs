@@ -100,7 +100,7 @@ impl<'p> Effects<'p> {
             Effect::new("has the same rollback", words)
         }));
         if self.may_rename_removed_data(step) {
-            let words = "renames any data of a removed member there to `member.removed-ID`";
+            let words = "renames any data left by a removed member to `member.removed-ID`";
             effects.push(Effect::new("renames old data", words));
         }
         // Only a plain unit is restarted.

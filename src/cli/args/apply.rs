@@ -30,10 +30,10 @@ pub(in crate::cli) struct Apply {
     /// Plan these topology files or directories, and apply them in order
     #[arg(short, long, value_name = "FILE", group = "what", num_args = 1..)]
     pub file: Vec<PathBuf>,
-    /// Include subdirectories, and refuse two files for one cluster
+    /// Include subdirectories; fail if two files define the same cluster
     #[arg(long, conflicts_with = "plan")]
     pub recursive: bool,
-    /// Apply only the change with this id, which is the `changeID` of the reviewed plan. Exits with 4 for any other change. For several clusters, give the id of each
+    /// Apply only if the change matches this ID (the reviewed plan's `changeID`). Exits with 4 for any other change. For multiple clusters, pass one ID per cluster
     #[arg(long, value_name = "ID", value_parser = change_ids, conflicts_with = "no_verify")]
     pub expect: Vec<ChangeIds>,
     /// Explain each step in detail
@@ -45,7 +45,7 @@ pub(in crate::cli) struct Apply {
     /// Skip the confirmation prompt. Does not imply `--allow-outage`
     #[arg(long, alias = "auto-approve")]
     pub yes: bool,
-    /// Confirm `--destroy` without a prompt, by giving the name of the cluster
+    /// Pass the cluster name to confirm `--destroy` non-interactively
     #[arg(long, value_name = "NAME")]
     pub confirm_destroy: Option<String>,
     /// Never prompt for input. Fails unless `--yes` is also given

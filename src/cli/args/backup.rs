@@ -27,10 +27,10 @@ pub(in crate::cli) struct Backup {
     /// Keep the newest N backups of this cluster in the directory, and delete older ones
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     pub keep: Option<u16>,
-    /// If members hold different data, back up the data of this member
+    /// If members have diverged, back up from this member
     #[arg(long, value_name = "NAME")]
     pub trust: Option<String>,
-    /// The etcdutl binary that checks whether the backup is readable
+    /// The etcdutl binary used to check that the backup is readable
     #[arg(long, global = true, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
     /// Output format
@@ -54,7 +54,7 @@ pub(in crate::cli) struct Verify {
     /// Fail if a backup is older than this
     #[arg(long, value_name = "26h")]
     pub max_age: Option<TimeSpan>,
-    /// Also write the results to this file, for the textfile collector of Prometheus
+    /// Also write the results to this file for the node exporter's textfile collector
     #[arg(long, value_name = "FILE")]
     pub metrics: Option<PathBuf>,
     /// Also restore each backup into a temporary etcd on this machine, and read its keys

@@ -24,7 +24,7 @@ pub(in crate::cli) struct Doctor {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: DoctorFormat,
-    /// Show all measurements, and the notes in full
+    /// Show all measurements and full notes
     #[arg(short, long)]
     pub verbose: bool,
     /// How long to measure. etcd probes peer links every 30s, so use 35s to cover them all
@@ -33,7 +33,7 @@ pub(in crate::cli) struct Doctor {
     /// Do not download a snapshot. The report then omits the space used by each key prefix
     #[arg(long)]
     pub no_keys: bool,
-    /// Show what uses the space in this backup, without contacting a cluster
+    /// Show space usage for this backup without contacting a cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["no_keys", "window", "file", "from_host", "hosts"])]
     pub backup: Option<PathBuf>,
     #[command(flatten)]

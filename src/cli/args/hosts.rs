@@ -7,16 +7,16 @@ use crate::cli::connection::SshFlags;
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct HostFlags {
-    /// Read the hosts, and restart members whose settings have drifted. Default with `policy.refresh`
+    /// Inspect the hosts and restart members whose settings have drifted. Default with `policy.refresh`
     #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
     pub refresh: bool,
-    /// Compare the file with the settings that the cluster has recorded, and not with the hosts
+    /// Compare against the last applied settings instead of inspecting the hosts
     #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
     pub no_refresh: bool,
-    /// Also check the members' machines, and compare their etcd settings with the topology file
+    /// Also check each host and compare its etcd settings with the topology file
     #[arg(long)]
     pub check_hosts: bool,
-    /// Write the settings of the topology file to members that differ, and restart those members
+    /// Push the topology file's settings to out-of-sync members and restart them
     #[arg(long)]
     pub sync_settings: bool,
 }
@@ -24,7 +24,7 @@ pub(in crate::cli) struct HostFlags {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct Login {
-    /// Also inspect the members' machines over ssh
+    /// Also inspect each host over ssh
     #[arg(long, group = "over_ssh")]
     pub hosts: bool,
     #[command(flatten)]

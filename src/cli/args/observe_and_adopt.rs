@@ -20,7 +20,7 @@ pub(in crate::cli) struct Cluster {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Observe {
-    /// Also record the members' machines and their etcd settings. Secrets are omitted
+    /// Also record each host's state and etcd settings. Secrets are omitted
     #[arg(long, requires = "file")]
     pub check_hosts: bool,
     /// Also compare hashes of the members' data, as `plan --replace` does

@@ -41,10 +41,10 @@ pub(in crate::cli) struct Plan {
     /// Topology files, directories that contain them, or `-` for standard input
     #[arg(short, long, value_name = "FILE", required = true, num_args = 1..)]
     pub file: Vec<PathBuf>,
-    /// Include subdirectories, and refuse two files for one cluster
+    /// Include subdirectories; fail if two files define the same cluster
     #[arg(long)]
     pub recursive: bool,
-    /// Plan only the clusters that use a file in this list of paths, or `-` for standard input
+    /// Plan only clusters affected by the paths in LIST (`-` for standard input)
     #[arg(long, value_name = "LIST")]
     pub changed: Option<PathBuf>,
     /// Save the plan to this file or directory, so that `apply` can perform exactly these steps

@@ -36,7 +36,7 @@ pub(in crate::cli) struct Recover {
     /// Accept a backup of another cluster, and ignore the members listed in the backup
     #[arg(long, requires = "backup")]
     pub foreign_backup: bool,
-    /// The etcdutl binary that checks whether the backup is readable
+    /// The etcdutl binary used to check that the backup is readable
     #[arg(long, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
     /// Restart the surviving member as a one-member cluster, instead of restoring a new cluster
@@ -87,7 +87,7 @@ pub(in crate::cli) struct Salvage {
     /// Database file to write
     #[arg(short, long, value_name = "FILE", required_unless_present = "in_place")]
     pub out: Option<PathBuf>,
-    /// Instead of writing a file, change the data directory so that its member is the only member
+    /// Convert the data directory to a single-member cluster instead of writing a file
     #[arg(long, hide_short_help = true, conflicts_with = "out")]
     in_place: bool,
     /// Link to the database if it is already complete. Scripts use the variable, because older releases ignore it

@@ -16,11 +16,11 @@ pub(in crate::cli) struct Requests {
     /// Restart this member. Use `all` for a rolling restart of every member
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub restart: Vec<String>,
-    /// Reboot the host of this member. Use `all` to reboot every host, one at a time
+    /// Reboot this member's host. Use `all` to reboot every host, one at a time
     #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
     #[arg(conflicts_with_all = ["defragment", "if_free", "free_space"])]
     pub reboot: Vec<String>,
-    /// Replace this member with a new member, which gets its data from the leader
+    /// Replace this member with a new one that syncs from the leader
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub replace: Vec<String>,
     /// Defragment this member to shrink its database file. Use `all` for every member
@@ -33,13 +33,13 @@ pub(in crate::cli) struct Requests {
     /// Compact the history, defragment all members, and disarm the NOSPACE alarm
     #[arg(long, conflicts_with_all = NOT_WITH_UPKEEP, conflicts_with = "defragment")]
     pub free_space: bool,
-    /// If members hold different data, keep the data of this member
+    /// If members have diverged, keep this member's data
     #[arg(long, value_name = "NAME")]
     pub trust: Option<String>,
     /// Allow steps during which the cluster cannot accept writes
     #[arg(long)]
     pub allow_outage: bool,
-    /// Create a new cluster. Requires that no host has etcd data and no endpoint responds
+    /// Create a new cluster. Fails if any host has etcd data or any endpoint responds
     #[arg(long, conflicts_with_all = ["restart", "replace", "trust"])]
     pub bootstrap: bool,
     /// Allow a downgrade by one minor version, to the version in `cluster.version`

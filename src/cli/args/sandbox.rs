@@ -15,7 +15,7 @@ pub(in crate::cli) enum Sandbox {
         /// Number of members
         #[arg(long, value_name = "N", default_value = "3", value_parser = value_parser!(u8).range(1..=9))]
         members: u8,
-        /// Loopback address of the first member. The other members use the next addresses
+        /// Loopback address of the first member. The remaining members use consecutive addresses
         #[arg(long, value_name = "ADDRESS")]
         first_address: Option<Ipv4Addr>,
         /// Directory to create for the members' data and the topology file
@@ -27,7 +27,7 @@ pub(in crate::cli) enum Sandbox {
     },
     /// Stop all members, including any added later, and delete their data
     Down {
-        /// Directory of the sandbox
+        /// Sandbox directory
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
         /// Stop the members, but keep the directory
@@ -36,7 +36,7 @@ pub(in crate::cli) enum Sandbox {
     },
     /// Show the members' processes
     Status {
-        /// Directory of the sandbox
+        /// Sandbox directory
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
     },

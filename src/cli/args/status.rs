@@ -27,10 +27,10 @@ pub(in crate::cli) struct Status {
     /// Compare hashes of the members' data. Each member pauses in turn to compute its hash
     #[arg(long, conflicts_with = "watch")]
     pub check_data: bool,
-    /// Topology files, or directories that contain them. Several clusters get one line each
+    /// Topology files, or directories that contain them. With multiple clusters, prints one line each
     #[arg(short, long, num_args = 1.., conflicts_with = "from_host")]
     pub file: Vec<PathBuf>,
-    /// Include subdirectories, and refuse two files for one cluster
+    /// Include subdirectories; fail if two files define the same cluster
     #[arg(long, requires = "file")]
     pub recursive: bool,
     #[command(flatten)]

@@ -8,7 +8,7 @@ use crate::topology::Ssh;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Machines", group(ArgGroup::new("over_ssh").multiple(true)))]
 pub(in crate::cli) struct SshFlags {
-    /// Find the cluster and a client certificate on this host, and reach etcd through ssh
+    /// Discover the cluster and client certificate from this host, and connect over ssh
     #[arg(long, value_name = "HOST", group = "over_ssh", value_hint = ValueHint::Hostname)]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     from_host: Option<String>,

@@ -81,7 +81,7 @@ impl Fault {
             Cause::EmptyData => format!("{has} come back on an empty disk, and must not vote"),
             Cause::NotJoined => format!("{was} added, but {has} not joined"),
             Cause::NotAdded => format!("cannot join, because the member list lacks {its} address"),
-            Cause::OtherAddress => format!("{has} another address in the member list"),
+            Cause::OtherAddress => format!("{has} a different address in the member list"),
             Cause::UnseenHost => {
                 format!("{is} down, and ssh cannot reach the host{}", if is_one { "" } else { "s" })
             }

@@ -181,7 +181,7 @@ impl<'a> Remedies<'a> {
         } else if is_data_there {
             let whose = if members.len() == 1 { "its data is" } else { "their data is" };
             finding = finding.detail(format!(
-                "{whose} there, with the right ids and headers; no more of it was read"
+                "{whose} present, with valid ids and headers; the rest was not checked"
             ));
         }
         let with_writes = group.iter().filter(|(place, fault)| {
