@@ -97,6 +97,8 @@ fn the_parser_accepts_every_printed_command() {
     let outputs = outputs
         .map(|file| file.unwrap().path())
         .filter(|it| it.extension().is_some_and(|end| end == "txt"));
+    // Those commands rely on the default file, which the program adds before it parses.
+    let outputs = outputs.filter(|path| !path.ends_with("familiar.txt"));
     let texts = outputs
         .map(|path| fs::read_to_string(path).unwrap())
         .chain(sources().map(|(_, code)| code));

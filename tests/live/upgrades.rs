@@ -273,7 +273,7 @@ fn v2_keys_are_refused_until_they_are_deleted() {
     sandbox.etcdctl("2", 0, "rm --recursive /folder");
     serve_v2("false");
     let told = sandbox.finish(&new);
-    assert!(told.contains("W0370") && told.contains("W0526"), "{told}");
+    assert!(told.contains("write a raft snapshot") && told.contains("W0526"), "{told}");
 }
 
 #[test]

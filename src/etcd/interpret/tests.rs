@@ -552,7 +552,11 @@ fn a_recovery_is_offered_last_and_only_if_nothing_answers() {
         gone(&mut answers, 2, Presence::Unknown, &[]);
         gone(&mut answers, 3, presence, &[]);
         let help = observation(&answers).unwrap_err().remove(0).help;
-        assert_eq!(help.len() == 1, presence == Presence::Stalled, "{help:?}");
+        assert_eq!(
+            help.iter().any(|it| it.as_str().contains("--endpoints")),
+            presence != Presence::Stalled,
+            "{help:?}"
+        );
         help.iter().rev().position(|help| help.as_str().contains("recover"))
     };
     let presences = [Presence::Refused, Presence::Answers, Presence::Stalled];

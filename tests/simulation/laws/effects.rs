@@ -186,7 +186,7 @@ impl Judge {
             StepKind::Start | StepKind::UpdatePeerUrls => {
                 (Alternative::AFailedMoveIsUndone, "on its old host, with its old peer URLs")
             }
-            StepKind::Restart => (Alternative::AStalledLearnerIsRestarted, "may restart it once"),
+            StepKind::Restart => (Alternative::AStalledLearnerIsRestarted, "is restarted once"),
             StepKind::PutAside => (Alternative::DataIsRenamedInsteadOfWiped, "renames the data"),
             _ => {
                 return self.require(
