@@ -218,7 +218,7 @@ impl Command {
 
 #[derive(Debug, Args)]
 pub(super) struct Show {
-    /// Saved plan, journal, or id of an applied plan. If omitted, your runs on this machine are listed
+    /// Saved plan, journal, or ID of an applied plan. If omitted, lists your runs on this machine
     pub(super) plan: Option<PathBuf>,
     #[command(flatten)]
     pub(super) output: Output,
@@ -226,7 +226,7 @@ pub(super) struct Show {
 
 #[derive(Debug, Args)]
 pub(super) struct Validate {
-    /// Topology files, directories that contain them, or `-` for standard input
+    /// Topology files, directories containing them, or `-` for standard input
     #[arg(required_unless_present = "file", value_name = "FILE")]
     pub(super) files: Vec<PathBuf>,
     /// Same as the positional arguments

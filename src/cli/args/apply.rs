@@ -27,19 +27,19 @@ pub(in crate::cli) struct Apply {
     #[arg(conflicts_with_all = ["check_hosts", "sync_settings", "bootstrap", "defragment", "free_space"])]
     #[arg(conflicts_with_all = ["if_free", "downgrade", "destroy", "reboot", "refresh"])]
     pub plan: Option<PathBuf>,
-    /// Plan these topology files or directories, and apply them in order
+    /// Plan these topology files or directories and apply them in order
     #[arg(short, long, value_name = "FILE", group = "what", num_args = 1..)]
     pub file: Vec<PathBuf>,
     /// Include subdirectories; fail if two files define the same cluster
     #[arg(long, conflicts_with = "plan")]
     pub recursive: bool,
-    /// Apply only if the change matches this ID (the reviewed plan's `changeID`). Exits with 4 for any other change. For multiple clusters, pass one ID per cluster
+    /// Apply only if the change matches this ID (the reviewed plan's `changeID`). Otherwise, exit with code 4. For multiple clusters, pass one ID per cluster
     #[arg(long, value_name = "ID", value_parser = change_ids, conflicts_with = "no_verify")]
     pub expect: Vec<ChangeIds>,
     /// Explain each step in detail
     #[arg(short, long)]
     pub verbose: bool,
-    /// Output format. With `json`, one result for each cluster is printed at the end, and all text goes to standard error
+    /// Output format. With `json`, one result per cluster is printed at the end, and all text goes to standard error
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: TextOrJson,
     /// Skip the confirmation prompt. Does not imply `--allow-outage`
@@ -52,7 +52,7 @@ pub(in crate::cli) struct Apply {
     #[arg(long, env = "ETCDPLAN_NO_INPUT", hide_env_values = true)]
     #[arg(value_parser = clap::builder::FalseyValueParser::new())]
     pub no_input: bool,
-    /// Confirm without a prompt that this member is permanently lost
+    /// Confirm that this member is permanently lost, with no prompt
     #[arg(long, value_name = "NAME", help_heading = "Recovery")]
     pub confirm_lost: Vec<String>,
     #[command(flatten)]
@@ -72,7 +72,7 @@ pub(in crate::cli) struct Apply {
     /// Time limit for the whole run
     #[arg(long, value_name = "1h")]
     pub timeout: Option<TimeSpan>,
-    /// Lock that prevents two applies from running at the same time
+    /// Lock that prevents concurrent applies
     #[arg(long, default_value = "etcd")]
     pub lock: Lock,
     /// How long to wait for another apply to finish

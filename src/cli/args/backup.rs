@@ -18,13 +18,13 @@ use crate::cli::args::{Cluster, TextOrJson};
 pub(in crate::cli) struct Backup {
     #[command(subcommand)]
     pub command: Option<BackupCommand>,
-    /// Like `--out`, but print only the name of the new file. Use `-` to write the backup to standard output
+    /// Like `--out`, but print only the new file's name. Use `-` to write the backup to standard output
     #[arg(conflicts_with = "out")]
     pub dir: Option<PathBuf>,
     /// Directory for the backup [default: `policy.backupDir`, or the current directory]
     #[arg(short, long, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Keep the newest N backups of this cluster in the directory, and delete older ones
+    /// Keep this cluster's newest N backups in the directory and delete older ones
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     pub keep: Option<u16>,
     /// If members have diverged, back up from this member
@@ -48,7 +48,7 @@ pub(in crate::cli) enum BackupCommand {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Verify {
-    /// Backup files, or directories. In a directory, the newest backup of each cluster is checked
+    /// Backup files or directories. For a directory, checks each cluster's newest backup
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Fail if a backup is older than this
@@ -57,7 +57,7 @@ pub(in crate::cli) struct Verify {
     /// Also write the results to this file for the node exporter's textfile collector
     #[arg(long, value_name = "FILE")]
     pub metrics: Option<PathBuf>,
-    /// Also restore each backup into a temporary etcd on this machine, and read its keys
+    /// Also restore each backup into a temporary local etcd instance and read its keys
     #[arg(long)]
     pub restore: bool,
     /// The etcd binary for `--restore` [default: etcd on PATH]

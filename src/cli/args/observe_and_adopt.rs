@@ -37,16 +37,16 @@ pub(in crate::cli) struct Observe {
   etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml
   etcdplan adopt --endpoints https://10.0.4.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
 pub(in crate::cli) struct Adopt {
-    /// Name of the cluster
+    /// Cluster name
     #[arg(long)]
     pub name: Option<String>,
-    /// Write the topology to this new file, instead of standard output
+    /// Write the topology to this new file instead of standard output
     #[arg(short, long, value_name = "FILE")]
     pub out: Option<PathBuf>,
     /// Overwrite the output file if it exists
     #[arg(long, requires = "out")]
     pub force: bool,
-    /// Read the cluster from a recording made by `observe`, instead of contacting it
+    /// Use a recording made by `observe` instead of contacting the cluster
     #[arg(long, value_name = "FILE", conflicts_with = "from_host")]
     pub live: Option<PathBuf>,
     #[command(flatten)]

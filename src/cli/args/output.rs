@@ -12,7 +12,7 @@ pub(in crate::cli) struct Output {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: Format,
-    /// Also write the plan to a file, in the given format
+    /// Also write the plan to a file in the given format
     #[arg(long, value_name = "FORMAT=PATH", value_parser = output_file)]
     pub write: Vec<OutputFile>,
 }

@@ -38,7 +38,7 @@ use crate::cli::connection::Connection;
   Alert when a cluster no longer matches its file (exit code 2):
     etcdplan plan -f prod.yaml --detailed-exitcode"))]
 pub(in crate::cli) struct Plan {
-    /// Topology files, directories that contain them, or `-` for standard input
+    /// Topology files, directories containing them, or `-` for standard input
     #[arg(short, long, value_name = "FILE", required = true, num_args = 1..)]
     pub file: Vec<PathBuf>,
     /// Include subdirectories; fail if two files define the same cluster
@@ -47,15 +47,15 @@ pub(in crate::cli) struct Plan {
     /// Plan only clusters affected by the paths in LIST (`-` for standard input)
     #[arg(long, value_name = "LIST")]
     pub changed: Option<PathBuf>,
-    /// Save the plan to this file or directory, so that `apply` can perform exactly these steps
+    /// Save the plan to this file or directory so that `apply` can run exactly these steps
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub output: Output,
-    /// Exit with code 2 if the plan contains changes, or if an unfinished apply left work pending
+    /// Exit with code 2 if the plan contains changes or an unfinished apply left work pending
     #[arg(long)]
     pub detailed_exitcode: bool,
-    /// Plan from a recording made by `observe`, instead of contacting the cluster
+    /// Plan from a recording made by `observe` instead of contacting the cluster
     #[arg(long, value_name = "FILE", conflicts_with = "bootstrap")]
     pub live: Option<PathBuf>,
 

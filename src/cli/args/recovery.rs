@@ -22,27 +22,27 @@ pub(in crate::cli) struct Recover {
     /// Member that is permanently lost and will never start again. Can be repeated
     #[arg(long, value_name = "NAME")]
     pub lost: Vec<String>,
-    /// File with the output of `etcdplan inspect` from this member's machine. Can be repeated
+    /// File containing `etcdplan inspect` output from this member's host. Can be repeated
     #[arg(long, value_name = "NAME=FILE", value_parser = named_file)]
     pub disk: Vec<(String, PathBuf)>,
     /// Restore this backup instead of the newest surviving data
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
-    /// Allow stopping a cluster that still has a quorum, to roll it back to `--backup`
+    /// Allow a cluster with quorum to be stopped and rolled back to `--backup`
     #[arg(long, requires = "backup")]
     pub allow_outage: bool,
     #[command(flatten)]
     pub host_program: HostProgram,
-    /// Accept a backup of another cluster, and ignore the members listed in the backup
+    /// Accept a backup from another cluster and ignore its member list
     #[arg(long, requires = "backup")]
     pub foreign_backup: bool,
     /// The etcdutl binary used to check that the backup is readable
     #[arg(long, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
-    /// Restart the surviving member as a one-member cluster, instead of restoring a new cluster
+    /// Restart the surviving member as a one-member cluster instead of restoring a new cluster
     #[arg(long, conflicts_with = "backup")]
     pub in_place: bool,
-    /// Save the recovery plan to this file, for `apply`
+    /// Save the recovery plan to this file for `apply`
     #[arg(short, long, value_name = "PLAN")]
     pub out: Option<PathBuf>,
     #[command(flatten)]
@@ -53,7 +53,7 @@ pub(in crate::cli) struct Recover {
 
 #[derive(Clone, Debug, Args)]
 pub(in crate::cli) struct HostProgram {
-    /// The etcdplan binary to upload to the hosts, if this binary cannot run there
+    /// The etcdplan binary to upload to the hosts if this one cannot run there
     #[arg(long, value_name = "FILE", env = "ETCDPLAN_HOST_PROGRAM", hide_env_values = true)]
     #[arg(help_heading = "Recovery")]
     host_program: Option<PathBuf>,
@@ -93,7 +93,7 @@ pub(in crate::cli) struct Salvage {
     /// Link to the database if it is already complete. Scripts use the variable, because older releases ignore it
     #[arg(long, hide = true, env = "ETCDPLAN_SALVAGE_MAY_LINK")]
     pub may_link: bool,
-    /// The database's size limit during the replay [default: none]
+    /// Database size limit during WAL replay [default: none]
     #[arg(long, hide_short_help = true, value_name = "BYTES")]
     pub quota_backend_bytes: Option<u64>,
     /// The etcd binary that replays the WAL. Use the version that wrote the data

@@ -26,7 +26,7 @@ pub(in crate::cli) struct Requests {
     /// Defragment this member to shrink its database file. Use `all` for every member
     #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with_all = NOT_WITH_UPKEEP)]
     pub defragment: Vec<String>,
-    /// Defragment only members whose database file has at least this much free: `40%` or `500MiB`
+    /// Defragment only members with at least this much reclaimable space, e.g. `40%` or `500MiB`
     #[arg(long, value_name = "AMOUNT", requires = "defragment", conflicts_with = "free_space")]
     #[arg(conflicts_with_all = NOT_WITH_UPKEEP)]
     pub if_free: Option<LeastFree>,

@@ -9,7 +9,7 @@ use clap::{Subcommand, value_parser};
 pub(in crate::cli) enum Sandbox {
     /// Start a new cluster on this machine
     Up {
-        /// The etcd binary: a path, or a name on PATH
+        /// The etcd binary: a path or a name on PATH
         #[arg(long, value_name = "PROGRAM", default_value = "etcd")]
         etcd: String,
         /// Number of members
@@ -21,7 +21,7 @@ pub(in crate::cli) enum Sandbox {
         /// Directory to create for the members' data and the topology file
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
-        /// Name of the cluster
+        /// Cluster name
         #[arg(long, default_value = "sandbox")]
         name: String,
     },
@@ -30,7 +30,7 @@ pub(in crate::cli) enum Sandbox {
         /// Sandbox directory
         #[arg(long, default_value = "sandbox")]
         dir: PathBuf,
-        /// Stop the members, but keep the directory
+        /// Stop the members but keep the directory
         #[arg(long)]
         keep_data: bool,
     },

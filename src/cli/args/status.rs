@@ -20,14 +20,14 @@ pub(in crate::cli) struct Status {
     /// Also show when each certificate expires
     #[arg(short, long)]
     pub verbose: bool,
-    /// Repeat at this interval, until Ctrl-C
+    /// Repeat at this interval until Ctrl-C
     #[arg(long, value_name = "INTERVAL", value_parser = interval)]
     #[arg(num_args = 0..=1, default_missing_value = "2s", conflicts_with = "hosts")]
     pub watch: Option<TimeSpan>,
     /// Compare hashes of the members' data. Each member pauses in turn to compute its hash
     #[arg(long, conflicts_with = "watch")]
     pub check_data: bool,
-    /// Topology files, or directories that contain them. With multiple clusters, prints one line each
+    /// Topology files or directories containing them. With multiple clusters, prints one line each
     #[arg(short, long, num_args = 1.., conflicts_with = "from_host")]
     pub file: Vec<PathBuf>,
     /// Include subdirectories; fail if two files define the same cluster

@@ -8,14 +8,14 @@ use crate::topology::Ssh;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Machines", group(ArgGroup::new("over_ssh").multiple(true)))]
 pub(in crate::cli) struct SshFlags {
-    /// Discover the cluster and client certificate from this host, and connect over ssh
+    /// Discover the cluster and client certificate from this host and connect over ssh
     #[arg(long, value_name = "HOST", group = "over_ssh", value_hint = ValueHint::Hostname)]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     from_host: Option<String>,
-    /// User name for ssh
+    /// The ssh username
     #[arg(long, value_name = "USER", requires = "over_ssh")]
     ssh_user: Option<String>,
-    /// Configuration file for ssh, instead of ~/.ssh/config
+    /// The ssh config file to use instead of ~/.ssh/config
     #[arg(long, value_name = "FILE", requires = "over_ssh")]
     ssh_config: Option<String>,
 }
