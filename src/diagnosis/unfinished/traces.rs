@@ -152,7 +152,7 @@ impl<'a> Traces<'a> {
                 match step.op() {
                     Op::PutAside { .. } => Some(true),
                     Op::Stop { .. } => {
-                        Some(host.last_start.as_ref()?.seconds?.cast_signed() + SLACK < age?)
+                        Some(host.last_start.as_ref()?.idle_seconds?.cast_signed() + SLACK < age?)
                     }
                     _ => None,
                 }

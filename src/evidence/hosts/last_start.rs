@@ -23,6 +23,9 @@ pub(crate) struct LastStart {
     pub state: RunState,
     /// For how long it has been in that state.
     pub seconds: Option<u64>,
+    /// How long ago etcd last wrote to its database. systemd forgets the times of a disabled unit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_seconds: Option<u64>,
     /// Whether the supervisor will start etcd again by itself.
     pub is_retried: bool,
     /// Of a member that serves, only what it says of others, and only if one of them does not serve.

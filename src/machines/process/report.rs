@@ -47,7 +47,9 @@ impl ProcessDriver {
             None if log.is_fatal => RunState::Failed,
             None => RunState::Vanished,
         };
-        let database = DatabaseExcerpt::whole(&Path::new(&path).join("member/snap/db"));
+        let file = Path::new(&path).join("member/snap/db");
+        let database = DatabaseExcerpt::whole(&file);
+        let written = file.metadata().and_then(|file| file.modified()).ok();
         let mut facts = HostFacts {
             process: process.map(|(pid, _)| RunningEtcd {
                 pid,
@@ -69,6 +71,7 @@ impl ProcessDriver {
         };
         let last_start = LastStart {
             state: run,
+            idle_seconds: written.and_then(|time| Some(time.elapsed().ok()?.as_secs())),
             log,
             callers: runs_at.map(|now| Callers::read(&sources, now, "Z")).unwrap_or_default(),
             is_database_damaged: database.as_ref().is_some_and(DatabaseExcerpt::is_damaged),

@@ -117,6 +117,7 @@ excerpt() {
 }
 
 database_header() {
+  stat -L -c 'written %Y' "$1/snap/db" 2>/dev/null || true
   excerpt "$1/snap/db" 80 0 "$(getconf PAGESIZE || echo 4096)"
 }
 

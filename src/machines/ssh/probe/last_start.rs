@@ -134,6 +134,9 @@ impl Session<'_> {
         Ok(LastStart {
             state,
             seconds: now.zip(since).and_then(|(now, since)| now.checked_sub(since)),
+            idle_seconds: now
+                .zip(number(answers.to(&Topic::Database), "written"))
+                .and_then(|(now, then)| now.checked_sub(then)),
             is_retried: unit.get("SubState").is_some_and(|state| state.contains("auto-restart"))
                 || container.get("status") == Some("restarting")
                 || matches!(facts.supervisor, Supervisor::Kubelet(_)),
