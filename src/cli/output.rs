@@ -2,7 +2,7 @@
 
 use anstream::adapter::strip_str;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, Severity, code};
 use crate::cli::args::{Format, Output, OutputFile};
 use crate::cli::console::Console;
 use crate::cli::{file, unfinished};
@@ -99,6 +99,12 @@ pub(super) fn report_for(file: &Planned, format: Format, depth: Depth, console: 
             let sites = plan.sites().cloned().unwrap_or_default();
             unfinished::find(Some(&plan.topology), Some(&plan.base), sites)
                 .report_in(&mut report.findings, Severity::Warning);
+        } else if console.invocation.is("apply") {
+            // This apply leaves nothing of the earlier one to do.
+            for earlier in report.findings.iter_mut().filter(|it| it.code == code::UNFINISHED_APPLY)
+            {
+                earlier.help.clear();
+            }
         }
         console.invocation.fit(&mut report.findings);
         report.complete_commands(&console.invocation.connection_flags());

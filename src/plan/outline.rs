@@ -7,7 +7,7 @@ use crate::cluster::op::Op;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 
-/// As in "add m4, remove m3" or "restart 3 members".
+/// As in "add m4, then remove m3" or "restart 3 members".
 pub(crate) fn outline(plan: &Document) -> String {
     let whole = match plan.purpose() {
         Purpose::Bootstrap => Some("create the cluster"),
@@ -58,7 +58,7 @@ pub(crate) fn outline(plan: &Document) -> String {
         _ => format!("{verb} {}", Vec::from_iter(objects).join(" and ")),
     });
     parts
-        .reduce(|all, part| format!("{all}, {part}"))
+        .reduce(|all, part| format!("{all}, then {part}"))
         .unwrap_or_else(|| "run the remaining steps".into())
 }
 

@@ -58,14 +58,14 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 impl Alternative {
     pub(super) fn footnote(self) -> Option<&'static str> {
         (self == Self::MoveLeader)
-            .then_some("`apply` first moves leadership if a member to stop is the leader.")
+            .then_some("If the leader changes, `apply` first moves leadership as needed.")
     }
 
     pub(super) const fn short(self) -> &'static str {
         match self {
             Self::MoveLeader | Self::MoveLeaderToTrusted => "may move leadership",
             Self::UndoMove => "undoes a failed copy",
-            Self::RenameData | Self::RenameUnseenData => "may only rename the data",
+            Self::RenameData | Self::RenameUnseenData => "may keep the old data",
         }
     }
 
@@ -79,7 +79,7 @@ impl Alternative {
                 "starts the member on its old host, with its old peer URLs, if the copy fails"
             }
             Self::RenameUnseenData => {
-                "only renames the data, which cannot be compared, unless the host has no room to keep it"
+                "keeps the old data, which cannot be verified, unless the host is short of space"
             }
             Self::RenameData => "keeps the old data if it cannot be verified",
         }

@@ -187,7 +187,7 @@ impl Judge {
                 (Alternative::AFailedMoveIsUndone, "on its old host, with its old peer URLs")
             }
             StepKind::Restart => (Alternative::AStalledLearnerIsRestarted, "is restarted once"),
-            StepKind::PutAside => (Alternative::DataIsRenamedInsteadOfWiped, "renames the data"),
+            StepKind::PutAside => (Alternative::DataIsRenamedInsteadOfWiped, "keeps the old data"),
             _ => {
                 return self.require(
                     false,
@@ -199,7 +199,7 @@ impl Judge {
         let short_form = match alternative {
             Alternative::LeadershipIsMoved => "may move leadership",
             Alternative::AFailedMoveIsUndone => "undoes a failed copy",
-            Alternative::DataIsRenamedInsteadOfWiped => "may only rename the data",
+            Alternative::DataIsRenamedInsteadOfWiped => "may keep the old data",
             Alternative::AStalledLearnerIsRestarted => words,
         };
         // An effect stands in a row without a number, below its step.
