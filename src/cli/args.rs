@@ -54,7 +54,7 @@ Terraform's plan and apply for etcd clusters, one safe step at a time.
         <cyan>adopt</>     Write a topology file from a live cluster
 <bold,green>Rescue</>  <cyan>backup</>    Save a verified copy of the database
         <cyan>recover</>   Plan the recovery of a cluster that lost quorum
-        <cyan>inspect</>   Show a data directory's member, cluster and last log index
+        <cyan>inspect</>   Show the IDs and last log index stored in a data directory
         <cyan>salvage</>   Rebuild the database from a data directory, replaying its WAL
 <bold,green>Learn</>   <cyan>sandbox</>   Run a local etcd cluster to practice on
         <cyan>explain</>   Explain an error or warning code, such as E0310
@@ -124,7 +124,7 @@ pub(super) enum Command {
     Backup(Backup),
     /// Plan the recovery of a cluster that lost quorum
     Recover(Recover),
-    /// Show a data directory's member, cluster and last log index
+    /// Show the IDs and last log index stored in a data directory
     Inspect(DataDir),
     /// Rebuild the database from a data directory, replaying its WAL
     Salvage(Salvage),

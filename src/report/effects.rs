@@ -107,7 +107,7 @@ impl<'p> Effects<'p> {
         if plan.may_restart_learner(step)
             && self.host_of(step).is_none_or(|it| it.supervisor.plain_unit().is_some())
         {
-            let footnote = Some("A new member that stalls after its snapshot is restarted once.");
+            let footnote = Some("If a new member stalls after a snapshot, it is restarted once.");
             let words = "may restart it once, if etcd stalls after its snapshot";
             effects.push(Effect { footnote, ..Effect::new("may restart it once", words) });
         }

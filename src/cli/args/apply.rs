@@ -52,7 +52,7 @@ pub(in crate::cli) struct Apply {
     #[arg(long, env = "ETCDPLAN_NO_INPUT", hide_env_values = true)]
     #[arg(value_parser = clap::builder::FalseyValueParser::new())]
     pub no_input: bool,
-    /// Confirm that this member is permanently lost, with no prompt
+    /// Confirm non-interactively that this member is permanently lost
     #[arg(long, value_name = "NAME", help_heading = "Recovery")]
     pub confirm_lost: Vec<String>,
     #[command(flatten)]

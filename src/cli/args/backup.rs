@@ -42,7 +42,7 @@ pub(in crate::cli) struct Backup {
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum BackupCommand {
-    /// Check that backups are complete and unchanged
+    /// Verify backup integrity
     Verify(Verify),
 }
 
