@@ -22,7 +22,7 @@ pub use crate::plan::progress::done::restarts::Restarts;
 pub use crate::plan::purpose::Purpose;
 pub use crate::plan::request::{ChangeRequest, Request, Task, UpkeepRequest};
 pub use crate::report::doctor::{checkup_page, checkup_text};
-pub use crate::report::plan::of_plan as report_of_plan;
+pub use crate::report::plan::{in_detail as detailed_report, of_plan as report_of_plan};
 pub use crate::rollout::decision::{
     Cause, Need, Review, Seen, Shown, Target, Verdict, decide, own_verdicts,
 };

@@ -17,6 +17,11 @@ pub fn of_plan(plan: &Document) -> Report {
     for_reader(plan, Reader::Operator, Depth::Normal)
 }
 
+/// The same with `-v`.
+pub fn in_detail(plan: &Document) -> Report {
+    for_reader(plan, Reader::Operator, Depth::Verbose)
+}
+
 pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Report {
     let facts = [
         (CLUSTER, (&plan.topology.cluster.name).into()),

@@ -200,11 +200,14 @@ impl Judge {
             Alternative::LeadershipIsMoved => "may move leadership",
             Alternative::AFailedMoveIsUndone => "undoes a failed copy",
             Alternative::DataIsRenamedInsteadOfWiped => "may keep the old data",
-            Alternative::AStalledLearnerIsRestarted => words,
+            Alternative::AStalledLearnerIsRestarted => "may restart it once",
         };
-        // An effect stands in a row without a number, below its step.
+        let mut rows = report_of_plan(plan).sections.into_iter().flat_map(|it| it.rows);
+        let is_mentioned =
+            rows.any(|row| row.cells.iter().any(|it| it.text.as_str().contains(words)));
+        // With `-v`, an effect stands in a row without a number, below its step.
         let (mut numbers, mut above) = (Vec::new(), None);
-        let sections = report_of_plan(plan).sections;
+        let sections = etcdplan::internal::detailed_report(plan).sections;
         for row in sections.iter().filter(|it| it.title == "Steps").flat_map(|it| &it.rows) {
             above = row.cells[0].text.as_str().parse::<usize>().ok().or(above);
             if [words, short_form].iter().any(|it| row.cells[1].text.as_str().contains(it)) {
@@ -214,7 +217,7 @@ impl Judge {
         // A planned move of leadership may go to another voter.
         let is_announced = |step: &Step| {
             step.action.member == action.member
-                && (numbers.contains(&step.id)
+                && ((is_mentioned && numbers.contains(&step.id))
                     || (kind == StepKind::MoveLeader && StepKind::of(&step.action) == kind))
         };
         self.require(
