@@ -158,7 +158,9 @@
 //! | | Which limits apply? | `diagnosis/` |
 //! | backups | How does a restore drill stay private? | `etcd/drill.rs`, `storage/scratch.rs` |
 //! | output | What stays out of every output? | `evidence/secret_values.rs` |
-//! | | Is the command in a help accepted? | `plan/advice.rs` |
+//! | | What is a hint made of, and is its command accepted? | `base/help/`, `plan/advice.rs` |
+//! | | Which warnings do people see, and what does the prompt ask? | `report/routine.rs`, `cli/apply/confirmation.rs` |
+//! | | What if no file is named, or another tool's word is typed? | `cli/default_file.rs`, `cli/guesses.txt` |
 //! | | What is in the log for bug reports? | `evidence/debug_log.rs`, `cli/bug_report.rs` |
 //! | | Which exit code? | `base/exit_code.rs`, `apply/ending.rs` |
 //!
