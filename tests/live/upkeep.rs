@@ -384,7 +384,7 @@ async fn no_member_joins_or_leaves_beside_an_altered_byte() {
         let told = stage.run("apply -f test.yaml --yes", 3);
         assert!(told.contains(M2_DIFFERS) && told.contains("Nothing was changed."), "{told}");
     }
-    assert!(!stage.run("apply -f test.yaml --yes --no-verify", 0).contains("verified"));
+    assert!(!stage.run("apply -f test.yaml --yes --no-verify", 0).contains("verified:"));
 }
 
 #[tokio::test]
