@@ -186,10 +186,13 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     };
     let live = roster.survey.live.as_ref().map(|live| (live.cluster_id, "live members".to_owned()));
     let file = roster.topology.cluster.id.map(|id| (id, "`cluster.id` in the file".to_owned()));
-    let found: Vec<_> = roster.members.iter().filter_map(place).chain(live).collect();
-    let only =
-        found.first().map(|(id, _)| *id).filter(|first| found.iter().all(|(id, _)| id == first));
-    let found: Vec<_> = found.into_iter().chain(file).collect();
+    let found: Vec<_> =
+        roster.members.iter().filter_map(place).chain(live).chain(file.clone()).collect();
+    // A restore leaves the renamed data of the old cluster behind.
+    let in_use = || roster.survey.disks().filter(|disk| disk.state != DiskState::PutAside);
+    let only = in_use().map(|disk| disk.cluster).next().filter(|id| {
+        in_use().all(|disk| disk.cluster == *id) && file.iter().any(|(named, _)| named != id)
+    });
     if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
         return Vec::new();
     }
