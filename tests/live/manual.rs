@@ -273,8 +273,8 @@ fn the_timer_advances_while_a_host_holds_back_its_answer() {
         etcdplan sandbox up --members 1
         sed 's/^driver:.*/driver: { kind: ssh }/' sandbox/topology.yaml >ssh.yaml
         mkdir bin
-        cat >bin/ssh <<'END'
-#!/bin/sh
+        echo '#!/bin/sh' >bin/ssh
+        cat >>bin/ssh <<'END'
 case " $* " in *" -G "*) exit ;; esac
 timeout 120 sh -c 'until [ "$(grep -aoE "waiting for [0-9.]+ +[0-9]+s" screen | sort -u | wc -l)" -ge 3 ]; do sleep 0.1; done' && touch seen
 exit 255

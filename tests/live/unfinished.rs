@@ -15,7 +15,7 @@ const FILE: &str = "-f sandbox/topology.yaml";
 fn told(desk: &Desk, line: &str, code: i32) -> String {
     let output = desk.run(line, code);
     println!("$ {line}\n{output}");
-    Vec::from_iter(output.split_whitespace()).join(" ")
+    output.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Runs the first hint that begins with these words, and the steps that follow it.
@@ -117,7 +117,7 @@ fn a_running_apply_is_told_from_a_killed_one() {
         // The next member may or may not be down by now, so the exit code varies.
         let status = || {
             let output = desk.command(&format!("status {FILE}")).output().unwrap().stdout;
-            Vec::from_iter(String::from_utf8(output).unwrap().split_whitespace()).join(" ")
+            String::from_utf8(output).unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
         };
         let running = status();
         apply.kill().unwrap();

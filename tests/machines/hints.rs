@@ -69,7 +69,7 @@ fn take_step(hint: &str, file: &mut String) -> bool {
             edit_members(&|all| all.extend(serde_yaml::from_str::<Vec<Value>>(entry).unwrap()));
         }
         ["members"] if hint.contains(" out of ") => {
-            edit_members(&|all| all.retain(|it| !is_named(it)))
+            edit_members(&|all| all.retain(|it| !is_named(it)));
         }
         ["members", ref urls @ .., "data: inPlace"] => edit_members(&|all| {
             let entry = all.iter_mut().find(|entry| is_named(entry)).unwrap();
