@@ -155,6 +155,8 @@ async fn sources(
         let message = format!("members hold different data: the backup has the data of {source}");
         let help = "to save the data of another member: `--trust NAME`";
         console.report(&[Finding::warning("W0338", message).details(evidence).help(help)]);
+    } else if let Some(name) = &args.trust {
+        live.members.retain(|it| it.name.as_deref() == Some(name) || name.parse() == Ok(it.id));
     }
     let (source, _) = backup_source(&live)?;
     if source.health != Health::Healthy {

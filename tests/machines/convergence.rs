@@ -444,7 +444,7 @@ fn unit(layout: &Layout) {
 fn a_deleted_database_is_replaced(layout: &Layout) {
     bed::run(1, &format!("rm {}/member/snap/db", layout.data_dir));
     plan("", 0).mentions(&["W0520", "was deleted", "--replace h1"]);
-    plan("--restart h1", 3).mentions(&["was deleted"]);
-    etcdplan(&format!("backup -f {TOPOLOGY} --out backups"), 0);
+    plan("--restart h1", 3).mentions(&["was deleted", "--out backups --trust h"]);
+    etcdplan(&format!("backup -f {TOPOLOGY} --out backups --trust h2"), 0);
     converges("--replace h1", &[]);
 }

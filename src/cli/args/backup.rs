@@ -27,7 +27,7 @@ pub(in crate::cli) struct Backup {
     /// Keep this cluster's newest N backups in the directory and delete older ones
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     pub keep: Option<u16>,
-    /// If members have diverged, back up from this member
+    /// Back up from this member, for example if members have diverged
     #[arg(long, value_name = "NAME")]
     pub trust: Option<String>,
     /// The etcdutl binary used to check that the backup is readable

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::base::finding::{Finding, Severity};
-use crate::base::help::{Flag, Hint};
+use crate::base::help::{Flag, Hint, Members};
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
@@ -109,10 +109,19 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             .into();
     }
     if start.facts.process.as_ref().is_some_and(|it| it.has_deleted_database) && !job.is_new() {
+        // A snapshot of a deleted file hangs in etcd 3.4.23 and 3.5.16, so the backup comes from a peer.
+        let mut healthy = start
+            .members
+            .iter()
+            .filter(|it| it.health == Health::Healthy && it.role == Role::Voter);
+        let peer = healthy.find(|it| job.live.iter().all(|own| own.id != it.id));
+        let source =
+            peer.map(|peer| format!(" --trust {}", Members::named([peer]))).unwrap_or_default();
         return start
             .refusal(format!("the database of {member} was deleted from `{path}`"))
             .detail("it still serves from the open file, which is lost when its process ends")
-            .help("do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out backups`")
+            .details(peer.is_none().then_some("if the backup fails, copy that file from `/proc/PID/fd`"))
+.help(format!("do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out backups{source}`"))
             .help(Hint::new("replace it").run(Flag::replace(member)).next())
             .into();
     }
