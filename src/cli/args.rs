@@ -50,7 +50,7 @@ Terraform's plan and apply for etcd clusters, one safe step at a time.
         <cyan>validate</>  Check topology files without contacting a cluster
 <bold,green>Check</>   <cyan>status</>    Show the members, their health, and how many voters can fail
         <cyan>doctor</>    Find out why a cluster is down, slow or running out of space
-        <cyan>observe</>   Record the state of a cluster, for `plan --live`
+        <cyan>observe</>   Record the cluster state for use with `plan --live`
         <cyan>adopt</>     Write a topology file from a live cluster
 <bold,green>Rescue</>  <cyan>backup</>    Save a verified copy of the database
         <cyan>recover</>   Plan the recovery of a cluster that lost quorum
@@ -116,7 +116,7 @@ pub(super) enum Command {
     Status(Status),
     /// Find out why a cluster is down, slow or running out of space
     Doctor(Doctor),
-    /// Record the state of a cluster, for `plan --live`
+    /// Record the cluster state for use with `plan --live`
     Observe(Observe),
     /// Write a topology file from a live cluster
     Adopt(Adopt),

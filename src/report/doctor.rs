@@ -299,24 +299,24 @@ impl Checkup {
             {
                 return " The members answer as different clusters.".to_owned();
             }
-            None if self.unanswered.is_some() => return " No member answers.".to_owned(),
+            None if self.unanswered.is_some() => return " No members are responding.".to_owned(),
             None => return String::new(),
         };
         let serve = format!(
-            "{healthy} of {} serve{}",
+            "{healthy} of {} {} serving",
             counted(voters, "voter"),
-            if healthy == 1 { "s" } else { "" }
+            if healthy == 1 { "is" } else { "are" }
         );
         match healthy.checked_sub(standing.quorum()) {
-            Some(0) if healthy == voters => " The cluster has no voter to spare.".to_owned(),
+            Some(0) if healthy == voters => " The cluster has no fault tolerance.".to_owned(),
             _ if healthy == voters => String::new(),
             None if self.findings.iter().any(|it| it.code == code::OVERLOADED) => {
                 format!(" {serve} in time.")
             }
             // A voter that serves has a quorum behind it.
-            None if healthy > 0 => format!(" {serve} this machine, and the others do not."),
+            None if healthy > 0 => format!(" {serve} this machine, but the others are not."),
             None => format!(" There is no quorum: {serve}."),
-            Some(0) => format!(" {serve}, and one more failure stops the cluster."),
+            Some(0) => format!(" {serve}. One more failure will take the cluster down."),
             Some(_) => format!(" {serve}."),
         }
     }
@@ -329,8 +329,8 @@ impl Checkup {
         let notes = self.state() + &notes;
         match self.problems().count() {
             0 => format!("No problems found.{notes}"),
-            1 => format!("1 problem needs action.{notes}"),
-            count => format!("{count} problems need action.{notes}"),
+            1 => format!("1 problem needs attention.{notes}"),
+            count => format!("{count} problems need attention.{notes}"),
         }
     }
 

@@ -265,7 +265,7 @@ impl Outcome {
             Self::Failed => "failed",
             Self::Refused => "refused",
             Self::Down => "down",
-            Self::NeedsAttention => "in need of attention",
+            Self::NeedsAttention => "needing attention",
             Self::Changes => "with changes",
             Self::UnchangedWithWarnings | Self::Unchanged => "unchanged",
         }

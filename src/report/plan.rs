@@ -106,7 +106,7 @@ pub(super) const NO_CHANGES: &str = "No changes.";
 pub(super) const STOPS_WRITES: &str = "Stops all writes for a while.";
 
 // These must not read like `No changes.`, nor begin like a finding, which scripts search for.
-pub(super) const REFUSED: &str = "The plan is refused, and cannot be applied.";
+pub(super) const REFUSED: &str = "The plan was refused and cannot be applied.";
 const FAILED: &str = "Failed: there is no plan to apply.";
 
 /// The counts of members would let a roll-back pass for a restart. They stay first, for the tools that read them.

@@ -20,7 +20,7 @@ pub(in crate::cli) struct Status {
     /// Also show when each certificate expires
     #[arg(short, long)]
     pub verbose: bool,
-    /// Repeat at this interval until Ctrl-C
+    /// Refresh at this interval until you press Ctrl-C
     #[arg(long, value_name = "INTERVAL", value_parser = interval)]
     #[arg(num_args = 0..=1, default_missing_value = "2s", conflicts_with = "hosts")]
     pub watch: Option<TimeSpan>,

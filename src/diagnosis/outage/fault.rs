@@ -58,7 +58,7 @@ impl Fault {
         help.into_iter().take(1).fold(self, Self::repaired_by)
     }
 
-    /// As in "etcd2 cannot start, because a setting is invalid".
+    /// As in "etcd2 cannot start because a setting is invalid".
     pub(crate) fn headline(&self, members: &[Name]) -> String {
         let (names, is_one) = (listed(members), members.len() == 1);
         let [is, was, has, s, its] = if is_one {
@@ -72,7 +72,7 @@ impl Fault {
             Cause::Frozen => format!("{is} frozen"),
             Cause::Memory => format!("{has} run out of memory"),
             Cause::OpenFiles => format!("{has} run out of open files"),
-            Cause::RunByHand => format!("cannot start, because another etcd holds {its} data"),
+            Cause::RunByHand => format!("cannot start because another etcd holds {its} data"),
             Cause::Removed => format!("{was} removed from the cluster, and must stay down"),
             Cause::OldData => format!("{was} added again, but {has} the data of a removed member"),
             Cause::OtherCluster => format!("belong{s} to another cluster, and must stay down"),
@@ -86,8 +86,8 @@ impl Fault {
                 format!("{is} down, and ssh cannot reach the host{}", if is_one { "" } else { "s" })
             }
             Cause::Network if self.runs => format!("{is} running, but {is} cut off by the network"),
-            cause if self.runs => format!("{is} running, but cannot serve, {}", because(cause)),
-            cause => format!("cannot start, {}", because(cause)),
+            cause if self.runs => format!("{is} running but cannot serve requests {}", because(cause)),
+            cause => format!("cannot start {}", because(cause)),
         };
         format!("{names} {what}")
     }
@@ -113,7 +113,7 @@ pub(super) const fn because(cause: Cause) -> &'static str {
         Cause::Mount => "because the right disk is not mounted",
         Cause::MissingData => "because the data is missing",
         Cause::DamagedData => "because the data is damaged",
-        Cause::Certificates => "because of a certificate",
+        Cause::Certificates => "because of a certificate error",
         Cause::Address => "because of a port or an address",
         Cause::Network => "because of a firewall or the network",
         Cause::Names => "because a host name does not resolve",

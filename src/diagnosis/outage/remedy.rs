@@ -181,7 +181,7 @@ impl<'a> Remedies<'a> {
         } else if is_data_there {
             let whose = if members.len() == 1 { "its data is" } else { "their data is" };
             finding = finding.detail(format!(
-                "{whose} present, with valid ids and headers; the rest was not checked"
+                "{whose} present and has valid IDs and headers (contents not verified)"
             ));
         }
         let with_writes = group.iter().filter(|(place, fault)| {

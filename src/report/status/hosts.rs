@@ -63,7 +63,7 @@ impl HostStatus {
         let seen = hosts.iter().filter(|host| host.failure.is_none()).count();
         let running = hosts.iter().filter(|host| host.is_running == Some(true)).count();
         Report {
-            subject: "No member answers".into(),
+            subject: "No members are responding".into(),
             facts: Vec::new(),
             headline: format!("Hosts seen: {seen}, with a running etcd: {running}.").into(),
             notes: Vec::new(),
