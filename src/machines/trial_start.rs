@@ -19,7 +19,7 @@ pub(super) fn command(program: &str, values: &Values) -> Option<String> {
     let variables: Vec<_> =
         tried.iter().map(|(key, value)| quote(&format!("{key}={value}"))).collect();
     Some(format!(
-        "tried=$(command -v {}) && LC_ALL=C grep -qF 'failed to list data directory' \"$tried\" && \
+        "tried=$(command -v {}) && LC_ALL=C grep -aqF 'failed to list data directory' \"$tried\" && \
          as_etcd timeout 5 env -i {} \"$tried\" --data-dir=/dev/null 2>&1",
         quote(program),
         variables.join(" ")

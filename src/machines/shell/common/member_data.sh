@@ -47,12 +47,12 @@ data() {
   fi
   case $begin in
   *"$IDS"*00000000[08][0-7]080210*)
+    if [ -s "$DATA_DIR/member/snap/db" ]; then echo whole && return; fi
     # etcd rebuilds a lost database only if there is no snapshot: neither a file nor a record of kind 5. A
     # restored cluster's log begins with such a record, and its keys are only in the database.
     snapshots=$(find "$DATA_DIR/member/snap" -name '*.snap' 2>/dev/null || true)
     snapshots=$snapshots$(echo "$begin" | grep -o -E '080510(..){1,5}1a..08(0[1-9a-f]|[1-9a-f].)' || true)
-    case ${log##*/}$snapshots in 0000000000000000-0000000000000000.wal) echo whole && return ;; esac
-    if [ -s "$DATA_DIR/member/snap/db" ]; then echo whole; else echo without-database; fi
+    case ${log##*/}$snapshots in 0000000000000000-0000000000000000.wal) echo whole ;; *) echo without-database ;; esac
     ;;
   *"$IDS"*) echo empty-log ;;
   *) echo foreign ;;
@@ -74,6 +74,18 @@ make_log_parent() {
     labelled install -d -m 755 -o "$(stat -L -c %u "$DATA_DIR")" -g "$(stat -L -c %g "$DATA_DIR")" "$(dirname "$WAL_DIR")"
 }
 
+# `readlink -m`, which a plain path without a link does not need.
+real_path() {
+  case $1/ in
+  / | [!/]* | *//* | */./* | */../*) readlink -m "$1" ;;
+  *) if has_link "$1"; then readlink -m "$1"; else printf '%s\n' "$1"; fi ;;
+  esac
+}
+
+has_link() {
+  [ -n "$1" ] && { [ -L "$1" ] || has_link "${1%/*}"; }
+}
+
 is_data_dir() {
   [ -n "$1" ] && [ "$(readlink -m "$1")" = "$(readlink -m "$DATA_DIR")" ]
 }
@@ -82,7 +94,7 @@ is_data_dir() {
 # its own paths, so the same name may be another file, and another name the same file.
 # shellcheck disable=SC3013 # dash, bash and busybox all have -ef
 processes() (
-  member=$(readlink -m "$DATA_DIR/member")
+  member=$(real_path "$DATA_DIR/member")
   find /proc/[0-9]*/fd \( -lname "$member/*" -o -lname '*/snap/db' \) -printf '%p %l\n' 2>/dev/null |
     while read -r open name; do
       inside=${open%/fd/*}/root$member

@@ -1,37 +1,62 @@
 # Read-only, like the rest of the probe: the file systems that steps write to, and what the next boot mounts.
 
+# Reads the mount table for `is_mounted`. stat would pass over a bind mount within one file system.
+read_mounts() {
+  mount_points=$(awk '{ gsub(/\\040/, " ", $5); printf "|%s|", $5 }' /proc/self/mountinfo)
+}
+
+is_mounted() {
+  case $mount_points in *"|$1|"*) ;; *) false ;; esac
+}
+
 # The file system that each file or folder is on, or would be made on. A file is replaced through its folder.
 file_systems() {
+  read_mounts
   for path; do
+    shift
     printf 'path %s\n' "$path"
-    place=$(readlink -m "$path")
+    place=$(real_path "$path")
     [ ! -e "$place" ] || [ -w "$place" ] || echo read-only
     while [ ! -d "$place/" ] && [ -n "$place" ]; do place=${place%/*}; done
     [ -w "$place/" ] || echo read-only
-    stat -c 'device %d' "$place/"
-    # stat passes over a bind mount within one file system.
-    point=$(findmnt -n -f -o TARGET -T "$place/" 2>/dev/null) || point=$(stat -c %m "$place/")
-    printf 'point %s\n' "$point"
-    stat -f -c 'room %S %b %f %a %c %d' "$place/"
+    point=$place
+    while [ -n "$point" ] && ! is_mounted "$point"; do point=${point%/*}; done
+    printf 'place %s\npoint %s\n' "$place/" "${point:-/}"
+    set -- "$@" "$place/"
   done
+  stat -c 'device %d:%n' "$@"
+  stat -f -c 'room %S %b %f %a %c %d:%n' "$@"
 }
 
 # Looks upwards from each folder, as far as the mount that has it now.
 mounts() (
   command -v findmnt >/dev/null || exit
-  # A plain argument also matches the source of a bind mount, but findmnt has -M only since 2.28.
-  if findmnt -M / >/dev/null; then exactly=-M; else exactly=--; fi
+  read_mounts
+  configured=$(grep -hsE '^Where=|^[^#]*[[:blank:]]/' /etc/fstab /etc/systemd/system/*.mount /usr/lib/systemd/system/*.mount)
   for folder; do
-    point=$(readlink -m "$folder")
+    point=$(real_path "$folder")
     while [ -n "$point" ]; do
-      now=$(at_point -r -o FSTYPE,MAJ:MIN | tail -n 1)
-      mount_point
-      [ -z "$now" ] || break
+      if may_be_mount_point; then
+        # A plain argument also matches the source of a bind mount, but findmnt has -M only since 2.28.
+        if findmnt -M / >/dev/null; then exactly=-M; else exactly=--; fi
+        now=$(at_point -r -o FSTYPE,MAJ:MIN | tail -n 1)
+        mount_point
+        [ -z "$now" ] || break
+      fi
       point=${point%/*}
     done
     [ -n "$point" ] || case $(stat -f -c %T /) in tmpfs | ramfs) echo 'volatile /' ;; esac
   done
 )
+
+# Rules most folders out without a program. fstab may name a mount point by a link, or with escapes.
+may_be_mount_point() {
+  case $point in *[[:space:]\\]*) return ;; esac
+  case $configured in *\\*) return ;; esac
+  # shellcheck disable=SC3013 # dash, bash and busybox all have -ef
+  for word in $configured; do ! [ "${word#Where=}" -ef "$point" ] || return 0; done
+  [ ! -e "$point" ] || is_mounted "$point"
+}
 
 at_point() {
   [ "$exactly" = -M ] || [ "$1" != --fstab ] || [ "$(readlink -m "$(findmnt -s -n -f -o TARGET "$point")")" = "$point" ] || return 0

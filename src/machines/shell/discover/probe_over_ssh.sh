@@ -41,7 +41,7 @@ lacking() {
   base64 -w 0 </dev/null >/dev/null || echo 'probe base64 -w'
   # A probe runs no program that is made to change something.
   for needed in 'mv --backup' 'chown --reference'; do
-    case $(readlink -f "$(command -v "${needed% *}")") in '' | */busybox | */toybox) echo "step $needed" ;; esac
+    case $(real_path "$(command -v "${needed% *}")") in '' | */busybox | */toybox) echo "step $needed" ;; esac
   done
   # It must count in bytes, and leave the rest of a pipe to the next program.
   rest=$(echo abcdef | { dd bs=256K skip=1 count=2 iflag=fullblock,skip_bytes,count_bytes status=none && tr a-z A-Z; })
@@ -76,29 +76,35 @@ kubelets() {
 
 # The files of the units that may have to do with etcd.
 unit_files() {
-  set -- /etc/systemd/system /run/systemd/system /run/systemd/transient /usr/local/lib/systemd/system \
-    /usr/lib/systemd/system /lib/systemd/system
-  for folder; do
+  for folder in /etc/systemd/system /run/systemd/system /run/systemd/transient /usr/local/lib/systemd/system \
+    /usr/lib/systemd/system /lib/systemd/system; do
+    ! is_merged_into_usr "$folder" || continue
     printf '%s\n' "$folder"/*etcd*.service "$folder"/*.wants/*etcd*.service
-    grep -lsE '^[[:space:]]*ExecStart[[:space:]]*=.*etcd' "$folder"/*.service "$folder"/*.service.d/*.conf
+    set -- "$@" "$folder"/*.service "$folder"/*.service.d/*.conf
   done
+  grep -lsE '^[[:space:]]*ExecStart[[:space:]]*=.*etcd' "$@"
   # podman makes a unit of each quadlet.
-  grep -rls --include='*.container' etcd /etc/containers/systemd /usr/share/containers/systemd | sed 's/container$/service/'
+  for folder in /etc/containers/systemd /usr/share/containers/systemd; do
+    [ ! -e $folder ] || grep -rls --include='*.container' etcd $folder | sed 's/container$/service/'
+  done
 }
 
 units() {
   systemctl show --property Id,Names,LoadState,ActiveState,UnitFileState,MainPID,WantedBy,RequiredBy -- "$@"
 }
 
-# A file that holds a private key is not sent.
+# A file that holds a private key is not sent. A unit's file comes up under several names, and is read once.
+# shellcheck disable=SC3013 # as above
 files() {
   for file; do
-    # shellcheck disable=SC3013 # as above
     [ -f "$file" ] || [ "$file" -ef /dev/null ] || continue
-    about=$(find -L "$file" -maxdepth 0 -printf '%s %T@')
-    printf 'path %s\nabout %s\nreal ' "$file" "$about"
-    readlink -f "$file"
-    if [ "${about% *}" -le 262144 ] && ! grep -q 'BEGIN.*PRIVATE KEY' "$file"; then encoded text "$file"; fi
+    if ! [ "$file" -ef "$last_file" ]; then
+      last_file=$file last_text=
+      last_about=$(find -L "$file" -maxdepth 0 -printf '%s %T@')
+      [ "${last_about% *}" -le 262144 ] && ! grep -q 'BEGIN.*PRIVATE KEY' "$file" && last_text="text $(base64 -w 0 "$file")"
+    fi
+    printf 'path %s\nabout %s\n%s\nreal ' "$file" "$last_about" "$last_text"
+    real_path "$file"
   done
 }
 
@@ -114,11 +120,10 @@ mentions() {
 # directory DATA-DIR WAL-DIR
 directory() (
   DATA_DIR=$1 WAL_DIR=$2 IDS=
-  readlink -m "$1" "${2:-$1/member/wal}" | sed '1s/^/real /; 2s/^/wal /'
-  printf 'state '
+  printf 'real %s\nwal %s\nstate ' "$(real_path "$1")" "$(real_path "${2:-$1/member/wal}")"
   data
   printf 'log %s\n' "${begin:-}"
-  stat -L -c 'file %d:%i' "$1/member/snap/db"
+  [ ! -e "$1/member/snap/db" ] || stat -L -c 'file %d:%i' "$1/member/snap/db"
   for old in "$1"/member.*/snap; do
     old=${old%/snap}
     [ ! -e "$old" ] || printf 'aside %s\n' "${old##*/}"
@@ -161,7 +166,7 @@ dynamic_account() {
 # The paths that a link is a part of, each with the path that it leads to.
 links() {
   for path; do
-    real=$(readlink -m "$path")
+    real=$(real_path "$path")
     [ "$real" = "$path" ] || printf 'path %s\nreal %s\n' "$path" "$real"
   done
 }
@@ -301,16 +306,17 @@ reach() {
   # shellcheck disable=SC2016 # it is bash that opens the connections
   timeout 2 bash -c 'for to; do
     host=${to%:*}
-    echo "$to $({ exec 3<>"/dev/tcp/${host//[][]/}/${to##*:}" && echo connected; } 2>&1 | head -n 1)" &
+    { exec 3<>"/dev/tcp/${host//[][]/}/${to##*:}" && echo connected; } 2>&1 | { read -r how && echo "$to $how"; } &
   done; wait' bash "$@"
 }
 
 # What the guard of a script would say against taking the data away. It needs the variables of that guard.
 doubt() (
   # Only a start by etcdplan withdraws a confirmation, but any start since then disproves it.
-  started=$(TZ=UTC property ExecMainStartTimestamp)
-  confirmed=$(stat -c %Y "$DATA_DIR/$CONFIRMED") &&
-    { [ -z "$started" ] || ! [ "$(date -d "$started" +%s)" -gt "$confirmed" ]; } && return
+  if [ -e "$DATA_DIR/$CONFIRMED" ] && confirmed=$(stat -c %Y "$DATA_DIR/$CONFIRMED"); then
+    started=$(TZ=UTC property ExecMainStartTimestamp)
+    [ -n "$started" ] && [ "$(date -d "$started" +%s)" -gt "$confirmed" ] || return 0
+  fi
   doubts | sed -n 1p
 )
 

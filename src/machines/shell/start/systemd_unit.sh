@@ -7,17 +7,20 @@ start_unit() {
   # open WAL also counts: it shows that etcd has passed its startup checks.
   began=$(date +%s)
   while [ "$(date +%s)" -le $((began + 30)) ]; do
-    invocation=$(property InvocationID)
-    [ -n "$(property Job)" ] || break
-    opened=$(find "/proc/$(property MainPID)/fd" -lname '*.wal' 2>/dev/null || true)
+    show_unit "$UNIT" InvocationID,Job,MainPID
+    [ -n "$(shown Job)" ] || break
+    opened=$(find "/proc/$(shown MainPID)/fd" -lname '*.wal' 2>/dev/null || true)
     if [ -n "$opened" ]; then
       [ "$(date +%s)" -le $((began + 2)) ] || break
       # A learner may now stall for 7 s, which the run ends with a restart.
       if [ "$IS_NEW" = yes ] && has_installed_snapshot; then break; fi
     fi
-    sleep 0.1
+    sleep 0.05
   done
-  case $(property Job)/$(property ActiveState)/$(property SubState) in
+  invocation=$(shown InvocationID)
+  # A unit without `Type=notify` has no job left by the time its etcd exits.
+  show_unit "$UNIT" Job,ActiveState,SubState
+  case $(shown Job)/$(shown ActiveState)/$(shown SubState) in
   /active/running | [0-9]*) ;;
   *)
     # Before 232, a start has no id.
@@ -37,7 +40,10 @@ request_start() {
   [ "$HOW" = start ] || old_pid=$(property MainPID)
   systemctl reset-failed "$UNIT" 2>/dev/null || true
   systemctl "$HOW" --no-block "$UNIT"
-  while { [ -e "/proc/$old_pid" ] || [ "$(property ActiveState)" = deactivating ]; } && [ -n "$(property Job)" ]; do
+  while :; do
+    show_unit "$UNIT" ActiveState,Job
+    [ -n "$(shown Job)" ] || break
+    [ -e "/proc/$old_pid" ] || [ "$(shown ActiveState)" = deactivating ] || break
     [ "$(date +%s)" -lt $((since + 600)) ] ||
       fail "$UNIT has not stopped within 10 minutes, and its $HOW is still queued" "on that host: systemctl list-jobs"
     sleep 0.1
@@ -58,8 +64,9 @@ enable_unit() {
 }
 
 give_data_to_unit() {
-  owner=$(property User)
-  is_dynamic=$(property DynamicUser)
+  show_unit "$UNIT" User,DynamicUser
+  owner=$(shown User)
+  is_dynamic=$(shown DynamicUser)
   # A dynamic user exists only while its unit runs, unless the host has one of that name.
   [ "$is_dynamic" != yes ] || is_static passwd "$owner" || owner=
   group=$(id -g "${owner:-root}")

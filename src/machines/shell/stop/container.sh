@@ -6,6 +6,7 @@ container_doubts() {
       if [ -f "$file" ] && starts_container "$file"; then printf '%s may start etcd\n' "$file"; fi
     done
   elif [ "$IS_QUADLET" = no ]; then
+    show_starters
     starters_of_unit
   fi
 }

@@ -1,5 +1,6 @@
 lock_host
-if [ "$(data)" = foreign ]; then
+found=$(data)
+if [ "$found" = foreign ]; then
   echo "$MEMBER is not here: $DATA_DIR has the data of another member"
   exit
 fi
@@ -7,7 +8,7 @@ if [ "$IS_DISABLED" = no ]; then
   has_no_other_supervisor
   # Ask first: a unit that is disabled no longer shows that it was in use.
   doubt=$(doubts | sed -n 1p)
-  if [ "$(data)" != empty ]; then
+  if [ "$found" != empty ]; then
     if [ -n "$doubt" ]; then (supervisor_is_known) 2>&1 || true; fi
     # Only a separate log may be left, and the note needs its folder.
     if [ ! -e "$DATA_DIR/member" ] && labelled mkdir -p "$DATA_DIR/member"; then

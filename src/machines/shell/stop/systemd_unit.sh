@@ -6,42 +6,57 @@ unit_doubts() {
   for pid in $(processes); do
     grep -qs "/$UNIT" "/proc/$pid/cgroup" || [ ! -e "/proc/$pid" ] || echo "process $pid is running outside of $UNIT"
   done
-  is_in_use "$UNIT" || ran_last || echo "$UNIT is disabled, but something else may have run etcd on $DATA_DIR"
+  show_starters
+  is_shown_in_use || ran_last || echo "$UNIT is disabled, but something else may have run etcd on $DATA_DIR"
   starters_of_unit
 }
 
-# Only masking keeps one unit from starting another.
+STARTED_BY=WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy,OnFailureOf,OnSuccessOf
+
+show_starters() {
+  show_unit "$UNIT" "Id,Names,ActiveState,UnitFileState,$STARTED_BY" || echo "systemctl does not show what starts $UNIT"
+}
+
+# Follows `show_starters`. Only masking keeps one unit from starting another.
 starters_of_unit() {
-  [ "$(property UnitFileState)" != masked ] || return 0
-  for other in $(property WantedBy,RequiredBy,BoundBy,UpheldBy,TriggeredBy,OnFailureOf,OnSuccessOf); do
+  [ "$(shown UnitFileState)" != masked ] || return 0
+  for other in $(shown "$STARTED_BY"); do
     case $other in *.target) ;; *) echo "$other starts $UNIT, even if $UNIT is disabled" ;; esac
   done
-  for name in $(property Names); do
-    for other in $(starters_on_disk "$name"); do
-      [ "$other" != "$(property Id)" ] || continue
-      if is_in_use "$other" || systemctl show "$other" --property WantedBy,RequiredBy,TriggeredBy | grep -q '=.'; then
-        echo "$other starts $UNIT, even if $UNIT is disabled"
-      fi
-    done
+  for other in $(starters_on_disk "$(shown Names)"); do
+    [ "$other" != "$(shown Id)" ] || continue
+    if is_in_use "$other" || systemctl show "$other" --property WantedBy,RequiredBy,TriggeredBy | grep -q '=.'; then
+      echo "$other starts $UNIT, even if $UNIT is disabled"
+    fi
   done
 }
 
-# The units whose files start this one. systemd may not have read those files yet, and it does not tell which of a
-# target's dependencies outlast `systemctl disable`: that removes only the links in /etc.
+# starters_on_disk NAMES: the units whose files start this one. systemd may not have read those files yet, and it does
+# not tell which of a target's dependencies outlast `systemctl disable`: that removes only the links in /etc.
 starters_on_disk() {
-  pattern=$(printf %s "${1%.service}" | sed 's/[.\\]/\\&/g')
-  needs="(Wants|Requires|BindsTo|Upholds|OnFailure|OnSuccess|Unit|Service) *=(.* )?$pattern\\.service"
-  runs="Exec[A-Za-z]* *=.*systemctl( .*)? (re)?start( .*)? $pattern(\\.service)?"
-  for folder in /etc/systemd/system /run/systemd/generator* /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
-    {
-      grep -lsE "^ *($needs|$runs)([ ;'\"]|\$)" "$folder"/*.* "$folder"/*.d/*.conf || true
-      [ "$folder" = /etc/systemd/system ] || find "$folder"/*.wants "$folder"/*.requires "$folder"/*.upholds -name "$1" 2>/dev/null || true
-    } | while read -r file; do
-      file=${file#"$folder"/}
-      # A file in /etc replaces the one of that name elsewhere.
-      [ "$folder" != /etc/systemd/system ] && [ -f "/etc/systemd/system/$file" ] && [ ! -L "/etc/systemd/system/$file" ] && continue
-      printf '%s\n' "$file" | sed 's,\.[a-z]*/.*,,'
+  names=$1
+  pattern=$(printf '%s\n' "$names" | sed 's/\.service / /g; s/\.service$//; s/[.\\]/\\&/g; s/ /|/g')
+  needs="(Wants|Requires|BindsTo|Upholds|OnFailure|OnSuccess|Unit|Service) *=(.* )?($pattern)\\.service"
+  runs="Exec[A-Za-z]* *=.*systemctl( .*)? (re)?start( .*)? ($pattern)(\\.service)?"
+  set --
+  {
+    for folder in /etc/systemd/system /run/systemd/generator* /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
+      ! is_merged_into_usr "$folder" || continue
+      set -- "$@" "$folder"/*.* "$folder"/*.d/*.conf
+      [ "$folder" != /etc/systemd/system ] || continue
+      for links in "$folder"/*.wants "$folder"/*.requires "$folder"/*.upholds; do
+        for name in $names; do
+          if [ -L "$links/$name" ] || [ -e "$links/$name" ]; then printf '%s\n' "$links/$name"; fi
+        done
+      done
     done
+    grep -lsE "^ *($needs|$runs)([ ;'\"]|\$)" "$@" || true
+  } | while read -r path; do
+    file=${path#*/systemd/*/}
+    # A file in /etc replaces the one of that name elsewhere.
+    override=/etc/systemd/system/$file
+    [ "$path" != "$override" ] && [ -f "$override" ] && [ ! -L "$override" ] && continue
+    printf '%s\n' "${file%.*/*}"
   done
 }
 
@@ -60,6 +75,7 @@ disable_unit() {
     said=$(systemctl disable --quiet "$UNIT" 2>&1) || true
   fi
   systemctl stop "$UNIT"
-  [ "$(property LoadState)" = masked ] || ! is_in_use "$UNIT" ||
+  show_unit "$UNIT" LoadState,ActiveState,UnitFileState,WantedBy,RequiredBy
+  [ "$(shown LoadState)" = masked ] || ! is_shown_in_use ||
     fail "cannot disable $UNIT${said:+: $said}" "on that host: systemctl mask --now $UNIT"
 }

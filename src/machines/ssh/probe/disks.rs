@@ -29,8 +29,12 @@ pub(super) fn of_written_paths(facts: &HostFacts) -> String {
 
 pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
     let read = |record: &Answer| {
+        let of_place = |name| {
+            let mut all = answer.all(name).filter_map(|line| line.split_once(':'));
+            Some(all.find(|(_, place)| record.get("place") == Some(place))?.0)
+        };
         let numbers: Vec<u64> =
-            record.get("room")?.split(' ').map_while(|word| word.parse().ok()).collect();
+            of_place("room")?.split(' ').map_while(|word| word.parse().ok()).collect();
         let [block, blocks, free, available, inodes, free_inodes] = numbers[..] else {
             return None;
         };
@@ -39,7 +43,7 @@ pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
         let kib = |count: u64| if lacks_inodes { 0 } else { count.saturating_mul(block) / 1024 };
         let found = FileSystem {
             mount_point: record.get("point")?.to_owned(),
-            device: record.get("device")?.parse().ok()?,
+            device: of_place("device")?.parse().ok()?,
             free_kib: (blocks > 0).then(|| kib(available)),
             size_kib: Some(blocks.saturating_mul(block) / 1024),
             reserved_kib: kib(free.saturating_sub(available)).saturating_sub(WITHHELD_KIB),
