@@ -2,11 +2,11 @@
 
 use std::ffi::OsString;
 
-use clap::Subcommand as _;
 use clap::error::{ContextKind, ErrorKind};
+use clap::{Parser as _, Subcommand as _};
 
 use crate::base::finding::{Finding, code};
-use crate::cli::args::Command;
+use crate::cli::args::{Cli, Command};
 use crate::report::pasteable_commands;
 
 /// Replaces the parser's error, if the word that it has rejected is in the table.
@@ -93,6 +93,11 @@ fn answer((guess, hints): Row, words: &[&str]) -> Finding {
             }
             _ => vec![(*word).to_owned()],
         });
+        let mut corrected: Vec<_> = corrected.collect();
+        // `apply --yes` takes no default file.
+        if corrected.contains(&"--yes".to_owned()) && lacks_file(&corrected) {
+            corrected.extend(["-f", "FILE"].map(str::to_owned));
+        }
         // A word with a colon may hold a password.
         let line = Some(shell_words::join(corrected)).filter(|line| !line.contains([':', '`']));
         let line = line.map(|line| format!(": `etcdplan {line}`")).unwrap_or_default();
@@ -104,6 +109,11 @@ fn answer((guess, hints): Row, words: &[&str]) -> Finding {
         pasteable_commands::complete(std::slice::from_mut(&mut finding), file, &[]);
     }
     finding
+}
+
+fn lacks_file(words: &[String]) -> bool {
+    let line = ["etcdplan"].into_iter().chain(words.iter().map(String::as_str));
+    Cli::try_parse_from(line).is_err_and(|error| error.kind() == ErrorKind::MissingRequiredArgument)
 }
 
 fn texts(words: &[OsString]) -> Vec<&str> {
