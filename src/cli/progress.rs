@@ -117,8 +117,8 @@ impl Operator for ProgressView {
         match event {
             Event::Look(..) | Event::Answer(_) => {}
             Event::Act(action) => self.catch_up(moves_leader(action)),
-            // Output may precede a move of leadership that has not begun.
-            Event::Output(_) => {
+            // Output, or the end of the run, may precede a move of leadership that has not begun.
+            Event::Output(_) | Event::End([_, ..]) => {
                 self.catch_up(true);
                 self.catch_up(self.began.is_none());
             }
