@@ -50,6 +50,8 @@ pub struct Observed {
     pub unfinished_upkeep: Option<usize>,
     /// Why the member that was last started will never serve, if the observation shows that.
     pub failed_start: Option<Finding>,
+    /// Whether all peers had connected to the member that the current step has started, just before the observation.
+    pub peers_have_connected: bool,
 }
 
 /// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
@@ -196,7 +198,7 @@ impl<'p> Run<'p> {
             .as_ref()
             .map_err(|silence| self.failed_restart().unwrap_or_else(|| silence.clone()))?;
         let cluster = &self.without_clean_ups(seen)?;
-        self.find_step(cluster, observed.unfinished_upkeep)?;
+        self.find_step(cluster, observed)?;
         let Some(step) = &self.current().cloned() else { return Ok(Decision::AllDone) };
         let Some(wanted) = self.action_for(step, cluster) else { return Ok(Decision::RolledBack) };
         let evidence = &self.plan.named_evidence(&observed.seen);
@@ -230,27 +232,25 @@ impl<'p> Run<'p> {
     }
 
     /// Makes the first step that is not done the current one.
-    fn find_step(
-        &mut self,
-        cluster: &ClusterModel,
-        unfinished_upkeep: Option<usize>,
-    ) -> Result<(), Finding> {
+    fn find_step(&mut self, cluster: &ClusterModel, observed: &Observed) -> Result<(), Finding> {
         // A failed move is undone, so the cluster goes back to earlier stages while its step stays the current one.
         if self.is_putting_back() && self.plan.position(cluster).is_some() {
             return Ok(());
         }
         let in_model =
             stale::cluster_id_and_members::position_from(&self.plan, self.done(), cluster)?;
-        let step = unfinished_upkeep.map_or(in_model, |upkeep| upkeep.min(in_model));
+        let step = observed.unfinished_upkeep.map_or(in_model, |upkeep| upkeep.min(in_model));
         if self.step != Some(step) {
-            self.check_connections(cluster)?;
+            if !observed.peers_have_connected {
+                self.check_connections(cluster)?;
+            }
             (self.step, self.turn) = (Some(step), Turn::default());
         }
         Ok(())
     }
 
     /// A stopped process leaves stale connections, which its peers notice only when a new one fails, up to
-    /// 2 s later. Until then it is unknown whether they can connect to the new process.
+    /// 2 s later. Until then, only its host can show that they have connected to the new process.
     fn check_connections(&mut self, cluster: &ClusterModel) -> Result<(), Finding> {
         let Some(Step { action, member_id: Some(_), .. }) = self.current() else { return Ok(()) };
         let is_new = action.op().starts() && self.turn.sent.as_ref() == Some(action);
@@ -380,6 +380,12 @@ const fn is_resent(op: Op<'_>) -> bool {
 /// An observation without evidence, which only the model's rules can judge.
 impl From<Look> for Observed {
     fn from(look: Look) -> Self {
-        Self { look, seen: Recording::default(), unfinished_upkeep: None, failed_start: None }
+        Self {
+            look,
+            seen: Recording::default(),
+            unfinished_upkeep: None,
+            failed_start: None,
+            peers_have_connected: false,
+        }
     }
 }

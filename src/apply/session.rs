@@ -162,6 +162,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         self.wake_started_member().await;
         // Before the observation, which must be fresh.
         let exit = Box::pin(self.detect_exit()).await;
+        let peers_have_connected = Box::pin(self.peers_have_connected()).await;
         let mut since = self.now();
         let cluster = Box::pin(self.see_past_reboots()).await;
         if cluster.is_ok() {
@@ -180,7 +181,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         }
         let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
         let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
-        Observed { look, seen, unfinished_upkeep, failed_start }
+        Observed { look, seen, unfinished_upkeep, failed_start, peers_have_connected }
     }
 
     async fn get_ready(&mut self, action: &Action) -> Result<AfterChores, Finding> {

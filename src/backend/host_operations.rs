@@ -24,6 +24,9 @@ pub type OnCopy<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 
 /// The members' hosts, through the driver that the topology file names.
 pub trait HostOperations {
+    /// Begins to log in to the hosts of the file, which are about to be read.
+    fn log_in_ahead(&self) -> impl Future<Output = ()>;
+
     /// The facts of the hosts of all live members and all entries, also about the settings that they were `given`.
     /// `None`: this driver does not probe hosts.
     fn facts(
@@ -98,6 +101,9 @@ pub trait HostOperations {
     /// Whether the learner that a job has started has installed a snapshot. `None`: that is unknown, or its supervisor
     /// cannot restart it quickly.
     fn has_installed_snapshot(&self, start: &Job) -> impl Future<Output = Option<bool>>;
+
+    /// Whether the host shows that every running peer has connected to the member that a job has started.
+    fn peers_have_connected(&self, start: &Job, live: &Observation) -> impl Future<Output = bool>;
 
     /// The host of the member that a job has started, as it is now. `None`: the driver cannot see it.
     fn report(

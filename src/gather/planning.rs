@@ -48,6 +48,10 @@ pub async fn plan_live(
     if request.refreshes && !probes_hosts {
         return Err(needs_ssh("--refresh").into());
     }
+    let reads_hosts = flags.checks_hosts || syncs_settings || request.refreshes;
+    if reads_hosts {
+        hosts.log_in_ahead().await;
+    }
     let file = TopologyFile { topology, hooks: &request.hooks, hosts: &*hosts };
     let mut seen = match gather::recording(Some(file), cluster).await {
         Err(why)
@@ -91,7 +95,6 @@ pub async fn plan_live(
     if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &seen.live)) {
         seen.evidence.data = cluster.verify(&seen.live).await.comparison;
     }
-    let reads_hosts = flags.checks_hosts || syncs_settings || request.refreshes;
     // In an outage, only a plan knows the members.
     if reads_hosts && seen.evidence.remains.survey.disks.is_empty() && !seen.live.members.is_empty()
     {

@@ -216,6 +216,11 @@ async fn review_probed_hosts(
     let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live, plan.sites()).await;
     let review = review(plan, hosts, approved);
     ssh.approve(approved.unwrap_or(&review.settings).to_vec());
+    let restarts = Job::all(plan)
+        .into_iter()
+        .filter(|job| matches!(job.op(), Op::Restart { .. }) && !plan.is_recovery());
+    let revealed = |job: Job| Job { entry: job.entry.as_ref().map(|it| secrets.reveal(it)), ..job };
+    ssh.rolling_restarts = restarts.map(revealed).collect();
     review
 }
 

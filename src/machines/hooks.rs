@@ -28,6 +28,7 @@ impl Machines {
             variables.insert("ETCDPLAN_VERSION".to_owned(), version.to_string());
         }
         let (program, member) = (plan.hooks().program(hook).unwrap_or_default(), job.name());
+        self.forget_answers();
         let _awaited = Awaited::new(&format!("the {hook} hook"));
         let on_line = &mut |_, line| say(self.secrets.hide(&format!("{member}: {line}").into()));
         Call { program, folder: &self.folder, variables }.run(limit, on_line).await.map_err(

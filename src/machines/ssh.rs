@@ -17,9 +17,12 @@ mod transfer;
 mod tunnels;
 mod upload;
 
+use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+
+use futures_util::future::join_all;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
@@ -32,7 +35,7 @@ use crate::evidence::hosts::{HostReport, MemberChanges, Sites};
 use crate::machines::{HostDriver, Machines, Terminal};
 use crate::plan::host_settings::recorded::with_removals;
 use crate::plan::job::Job;
-use crate::topology::{SshAccess, Topology};
+use crate::topology::{MemberSpec, SshAccess, Topology};
 
 use host_program::Uploads;
 use login::Login;
@@ -55,6 +58,8 @@ pub(super) struct SshDriver {
     planned: Mutex<Option<Gathered>>,
     /// The changes of settings that the operator has seen. `None`: the hosts were not checked before this run.
     approved: Option<Vec<MemberChanges>>,
+    /// The restarts of a change, in their order.
+    pub rolling_restarts: Vec<Job>,
     uploads: AssertUnwindSafe<Uploads>,
     digests: DigestCache,
 }
@@ -84,6 +89,26 @@ impl Machines {
         self
     }
 
+    /// Begins to log in to the hosts of the file.
+    pub(crate) async fn log_in_ahead(&self) {
+        let HostDriver::Ssh(ssh) = &self.driver else { return };
+        let hosts: BTreeSet<_> = ssh.topology.members.iter().map(MemberSpec::address).collect();
+        join_all(hosts.into_iter().map(|host| ssh.client.log_in_ahead(host))).await;
+    }
+
+    /// For anything that may have changed a host without the driver.
+    pub(super) fn forget_answers(&self) {
+        if let HostDriver::Ssh(ssh) = &self.driver {
+            ssh.client.recent.forget();
+        }
+    }
+
+    /// Whether the host shows that every running peer has connected to the member that a job has started.
+    pub(crate) async fn peers_have_connected(&self, start: &Job, live: &Observation) -> bool {
+        let HostDriver::Ssh(ssh) = &self.driver else { return false };
+        Box::pin(probe::peers_have_connected(&ssh.client, start, live, ssh.last_facts())).await
+    }
+
     /// Returns a notice for each upload to a host since the last call.
     pub(crate) fn drain_notices(&self) -> Vec<Text> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Vec::new() };
@@ -100,6 +125,7 @@ impl SshDriver {
             gathered: Gathered::default(),
             planned: Mutex::default(),
             approved: None,
+            rolling_restarts: Vec::new(),
             uploads: AssertUnwindSafe::default(),
             digests: DigestCache::default(),
         }

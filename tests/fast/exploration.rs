@@ -291,8 +291,7 @@ impl<'p> State<'p> {
         let seen = self.with_evidence(progress.seen.clone());
         let unfinished_upkeep = progress.unfinished_upkeep(&seen.evidence.databases, false);
         (self.done, self.finished_upkeep) = (progress.done, progress.finished_upkeep);
-        let next =
-            self.run.next(&Observed { look, seen, unfinished_upkeep, failed_start: None }, WHILE);
+        let next = self.run.next(&Observed { seen, unfinished_upkeep, ..look.into() }, WHILE);
         if matches!(next, Next::Act(_)) && self.servers.cluster.leader.is_some() {
             self.recorded = self.restarts.as_ref().map(Restarts::done);
         }

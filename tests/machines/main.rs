@@ -209,6 +209,12 @@ const STORIES: &[Story] = &[
         by_name: &[DEBIAN],
     },
     Story {
+        name: "closed-peer-port",
+        run: starts::a_member_that_its_peers_cannot_reach_stops_the_run,
+        by_default: &[DEBIAN],
+        by_name: &[],
+    },
+    Story {
         name: "slow-stop",
         run: starts::a_slow_stop_is_waited_for,
         by_default: &[],

@@ -1,7 +1,7 @@
 //! A start tells the new process from the old one, and leaves the new one running.
 
 use crate::bed::{self, wait_for, write};
-use crate::cluster::{quota, voters};
+use crate::cluster::{make_leader, process, quota, voters};
 use crate::layouts::{Layout, RAISED_QUOTA};
 use crate::operator::{self, Run, TOPOLOGY, apply};
 
@@ -36,4 +36,15 @@ pub(crate) fn a_slow_stop_is_waited_for(_: &Layout) {
     });
     apply("--sync-settings", 0);
     assert_eq!(quota(2), RAISED_QUOTA);
+}
+
+/// The member serves over the connections that it opens itself, so it looks healthy at first.
+pub(crate) fn a_member_that_its_peers_cannot_reach_stops_the_run(_: &Layout) {
+    operator::adopt();
+    make_leader(3, &[1, 2, 3]);
+    let unit = "/etc/systemd/system/etcd.service.d/firewall.conf";
+    write(1, unit, "[Service]\nExecStartPre=+/bin/sh -c 'ip rule add sport 2380 blackhole'\n");
+    let others = [2, 3].map(process);
+    apply("--restart all --step-timeout 10s", 1).mentions(&["h1", "cannot connect"]);
+    assert_eq!([2, 3].map(process), others);
 }

@@ -1,4 +1,4 @@
-//! Finds out early that a member that was started will never serve, and why.
+//! Watches the member that was started last, to learn early that its peers reach it, or why it will never serve.
 
 use std::time::Duration;
 
@@ -80,6 +80,25 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.plan.check_advice(&self.progress.seen, std::slice::from_mut(&mut exit));
         start.exit = Some(exit);
         start.exit.clone()
+    }
+
+    /// Asks only while the run waits for nothing else from the member that the current step has started again.
+    pub(super) async fn peers_have_connected(&self) -> bool {
+        let Some((start, live)) = self.history.last_start.as_ref().zip(self.started_member())
+        else {
+            return false;
+        };
+        let is_current =
+            start.next_probe.is_some() && start.job.step == Some(self.history.steps_done + 1);
+        let has_peers = is_current
+            && !start.job.is_new()
+            && live.health == Health::Healthy
+            && self.backend.hosts().peers_have_connected(&start.job, &self.progress.seen).await;
+        if has_peers {
+            // The metrics that the peers have served until now may be older than those connections.
+            self.etcd.wait_for_start(&live.client_urls).await;
+        }
+        has_peers
     }
 
     pub(super) fn note_state_of_start(&mut self, is_answered: bool) {

@@ -21,6 +21,10 @@ use crate::plan::job::Job;
 use crate::topology::Topology;
 
 impl HostOperations for Machines {
+    async fn log_in_ahead(&self) {
+        Box::pin(self.log_in_ahead()).await;
+    }
+
     async fn facts(&self, live: &Observation, given: &GivenSettings) -> Option<hosts::Sites> {
         self.host_facts(live, given).await
     }
@@ -92,6 +96,10 @@ impl HostOperations for Machines {
 
     async fn check_started(&self, start: &Job) -> Result<(), Finding> {
         Box::pin(self.check_started(start)).await
+    }
+
+    async fn peers_have_connected(&self, start: &Job, live: &Observation) -> bool {
+        self.peers_have_connected(start, live).await
     }
 
     async fn has_installed_snapshot(&self, start: &Job) -> Option<bool> {

@@ -54,8 +54,9 @@ pub(super) struct Login {
 }
 
 /// A host, and how ssh gets there.
-struct Destination<'a> {
-    host: &'a str,
+#[derive(Debug)]
+struct Destination {
+    host: String,
     /// The name that ssh is given.
     name: String,
     arguments: Vec<String>,
@@ -64,6 +65,13 @@ struct Destination<'a> {
     config: HostConfig,
     /// Has a link to the configuration file, if that needs one.
     _folder: Option<TempDir>,
+}
+
+/// An ssh process whose greeting has not been read yet.
+#[derive(Debug)]
+pub(super) struct BegunLogin {
+    to: Destination,
+    shell: Shell,
 }
 
 impl Login {
@@ -78,10 +86,20 @@ impl Login {
         Self { socket, ..self.clone() }
     }
 
-    pub(super) async fn open(&self, host: &str) -> Result<Shell, Finding> {
-        let to = self.destination(host).await?;
-        // sudo may ask only once there is a password: PAM counts an unanswered question as a wrong answer.
-        let mut shell = to.spawn("-n")?;
+    /// Starts ssh without waiting for it. A jump host may be busy with the tunnels' logins, and drops too many at once.
+    pub(super) async fn begin(&self, host: &str) -> Option<BegunLogin> {
+        self.destination(host).await.ok().filter(|to| to.config.jump_host().is_none())?.begin().ok()
+    }
+
+    pub(super) async fn open(
+        &self,
+        host: &str,
+        begun: Option<BegunLogin>,
+    ) -> Result<Shell, Finding> {
+        let BegunLogin { to, mut shell } = match begun {
+            Some(begun) => begun,
+            None => self.destination(host).await?.begin()?,
+        };
         let shell = match shell.greeting(to.limit()).await {
             Ok(Greeting::Ready) => shell,
             Err(broken) if !needs_password(&broken) => return Err(to.explain(broken)),
@@ -91,16 +109,16 @@ impl Login {
         Ok(shell)
     }
 
-    async fn open_with_password(&self, to: &Destination<'_>) -> Result<Shell, Finding> {
+    async fn open_with_password(&self, to: &Destination) -> Result<Shell, Finding> {
         if let Some(setting) = to.config.skips_host_key() {
-            return Err(cannot_work(to.host, "sudo asks for a password")
+            return Err(cannot_work(&to.host, "sudo asks for a password")
                 .detail(format!(
                     "no password is sent, because {setting} lets any machine pose as this host"
                 ))
                 .help(CHECK_THE_KEY));
         }
         let mut state = PASSWORD.lock().await;
-        let password = state.get(to.host, self.terminal.as_ref()).await;
+        let password = state.get(&to.host, self.terminal.as_ref()).await;
         // PAM may accept a key of the agent instead.
         let may_need_none = to.config.forwards_agent() && matches!(*state, SudoPassword::Missing);
         if let (Err(why), false) = (&password, may_need_none) {
@@ -115,7 +133,7 @@ impl Login {
         }
         let password = password.inspect_err(|_| *state = SudoPassword::Needed)?;
         // No other host gets it until this one has accepted it, even if the wait is cut short.
-        let before = mem::replace(&mut *state, SudoPassword::Unconfirmed(to.host.to_owned()));
+        let before = mem::replace(&mut *state, SudoPassword::Unconfirmed(to.host.clone()));
         let answer = match shell.write(password.line().as_bytes(), LOGIN_TIMEOUT).await {
             Ok(()) => shell.greeting(LOGIN_TIMEOUT).await,
             Err(broken) => Err(broken),
@@ -125,8 +143,8 @@ impl Login {
                 *state = before;
                 Ok(shell)
             }
-            Ok(Greeting::AsksForPassword) => Err(state.reject_for(to.host)),
-            Err(broken) if rejects_password(&broken) => Err(state.reject_for(to.host)),
+            Ok(Greeting::AsksForPassword) => Err(state.reject_for(&to.host)),
+            Err(broken) if rejects_password(&broken) => Err(state.reject_for(&to.host)),
             Err(
                 broken @ (Broken::Stalled(_)
                 | Broken::Asks
@@ -157,21 +175,21 @@ impl Login {
         }
     }
 
-    fn warn_of_unchecked_key(&self, to: &Destination<'_>) {
+    fn warn_of_unchecked_key(&self, to: &Destination) {
         let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
-        if to.config.skips_host_key().is_some() && warned.insert(to.host.to_owned()) {
+        if to.config.skips_host_key().is_some() && warned.insert(to.host.clone()) {
             let message = format!("the host key of `{}` is not checked", to.host);
             self.warn(Finding::warning("W0550", message).help(CHECK_THE_KEY));
         }
     }
 
     /// The way to `host` that the configuration has for `name`, changed by `options`.
-    async fn configured<'a>(
+    async fn configured(
         &self,
-        host: &'a str,
+        host: &str,
         name: &str,
         options: &[String],
-    ) -> Result<Destination<'a>, Finding> {
+    ) -> Result<Destination, Finding> {
         let with = |file: Option<&PathBuf>, socket: Option<&PathBuf>| -> Vec<String> {
             let [file, socket] =
                 [file, socket].map(|path| path.map(|path| path.display().to_string()));
@@ -190,11 +208,23 @@ impl Login {
         let (folder, link) =
             link.map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?.unzip();
         let arguments = with(link.as_ref().or(self.config_file.as_ref()), self.socket.as_ref());
-        Ok(Destination { host, name: name.to_owned(), arguments, shown, config, _folder: folder })
+        Ok(Destination {
+            host: host.to_owned(),
+            name: name.to_owned(),
+            arguments,
+            shown,
+            config,
+            _folder: folder,
+        })
     }
 }
 
-impl Destination<'_> {
+impl Destination {
+    /// sudo may ask only once there is a password: PAM counts an unanswered question as a wrong answer.
+    fn begin(self) -> Result<BegunLogin, Finding> {
+        Ok(BegunLogin { shell: self.spawn("-n")?, to: self })
+    }
+
     /// The login shell may be csh or fish, so the command is one short line, and all of it is in single quotes. root
     /// may be unable to enter the user's home.
     fn spawn(&self, sudo_options: &str) -> Result<Shell, Finding> {
@@ -205,7 +235,7 @@ impl Destination<'_> {
         ssh.args(self.options()).args(["--", &self.name]);
         ssh.arg(format!("sh -c '{as_root}' '{FIRST_COMMAND}'"));
         Shell::spawn(without_password(&mut ssh))
-            .map_err(|error| cannot_work(self.host, "cannot run `ssh`").detail(error))
+            .map_err(|error| cannot_work(&self.host, "cannot run `ssh`").detail(error))
     }
 
     fn options(&self) -> Vec<String> {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use futures_util::future::{Either, select};
+use tokio::time::{sleep, timeout};
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::Say;
@@ -22,6 +23,9 @@ use crate::topology::{DataPolicy, SettingsPolicy};
 
 /// How often the host is probed for the effect of a start, at intervals of one second.
 const PROBES_AFTER_START: usize = 20;
+
+/// How long the next host may hold up the end of a restart. After that, its connection is closed.
+const NEXT_HOST_GRACE: Duration = Duration::from_secs(2);
 
 impl SshDriver {
     pub(in crate::machines) async fn perform(
@@ -92,7 +96,6 @@ impl SshDriver {
     }
 
     pub(in crate::machines) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
-        self.client.recent.forget();
         self.check_start(restart, &mut self.probe(restart).await?).await.map(drop)
     }
 
@@ -120,7 +123,7 @@ impl SshDriver {
     ) -> Option<String> {
         self.gathered.hosts.facts_of(job)?.supervisor.plain_unit()?;
         let mut output = String::new();
-        self.client.run(script, &mut |line| output.push_str(&line)).await.ok()?;
+        self.client.run_read_only(script, &mut |line| output.push_str(&line)).await.ok()?;
         Some(output)
     }
 
@@ -142,12 +145,32 @@ impl SshDriver {
             })?;
         }
         let old_pid = probed.facts.process.as_ref().map(|process| process.pid);
-        self.client.run(&Script::over_ssh(job, &host), &mut |line| say(line.into())).await?;
+        let (script, say) = (Script::over_ssh(job, &host), &mut |line: String| say(line.into()));
+        self.while_checking_next_host(job, self.client.run(&script, say)).await?;
         if gets_settings && verify_start::is_needed(job) {
             let is_replaced = job.op().restarts() || !host.files.is_empty();
             self.verify_settings(job, old_pid.filter(|_| is_replaced)).await?;
         }
         Ok(())
+    }
+
+    /// The next restart judges these answers itself, and asks again unless they are still recent.
+    async fn while_checking_next_host<T>(&self, job: &Job, script: impl Future<Output = T>) -> T {
+        let machine = |job| self.gathered.hosts.facts_of(job).map(|facts| &facts.machine);
+        let next = self.rolling_restarts.iter().skip_while(|it| it.member != job.member).nth(1);
+        let Some(next) = next.filter(|next| job.op().restarts() && machine(next) != machine(job))
+        else {
+            return script.await;
+        };
+        let check = async { self.check_start(next, &mut self.probe(next).await?).await };
+        // The script is polled first, because its start discards all answers.
+        match select(Box::pin(script), Box::pin(check)).await {
+            Either::Right((_, script)) => script.await,
+            Either::Left((done, check)) => {
+                let _ = timeout(NEXT_HOST_GRACE, check).await;
+                done
+            }
+        }
     }
 
     async fn wait_for_change(&self) {

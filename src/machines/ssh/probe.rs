@@ -22,6 +22,7 @@ mod key_pair;
 mod kubelet;
 mod last_start;
 mod parse;
+mod peer_connections;
 mod readiness;
 mod recovery_questions;
 mod relocation;
@@ -60,6 +61,7 @@ use session::Session;
 pub(super) use boot::boot_id;
 pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
 pub(super) use installation::Template;
+pub(super) use peer_connections::peers_have_connected;
 pub(super) use recovery_questions::Tool;
 pub(super) use target::Target;
 

@@ -2,7 +2,7 @@
 //!
 //! No script relies on these answers: its guards check the host when it acts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,30 +12,43 @@ use tokio::time::Instant;
 /// For how long an answer is used again. An operator takes longer to read and confirm a plan.
 const LASTS: Duration = Duration::from_secs(2);
 
-/// The answers by host and question, each with when it was asked for.
-type Answers = BTreeMap<(String, String), (Instant, String)>;
+#[derive(Default)]
+pub(super) struct RecentAnswers(Mutex<BTreeMap<String, OfHost>>);
 
 #[derive(Default)]
-pub(super) struct RecentAnswers(Mutex<Answers>);
+struct OfHost {
+    /// By question, each with when it arrived.
+    answers: BTreeMap<String, (Instant, String)>,
+    /// Each question of an inventory follows from an earlier answer. The next inventory asks them all in one round trip.
+    inventory_questions: BTreeSet<String>,
+}
 
 impl RecentAnswers {
     pub(super) fn get(&self, host: &str, question: &str) -> Option<String> {
-        let mut answers = self.answers();
-        answers.retain(|_, (asked_at, _)| asked_at.elapsed() < LASTS);
-        answers.get(&(host.to_owned(), question.to_owned())).map(|(_, answer)| answer.clone())
+        let hosts = self.hosts();
+        let (arrived_at, answer) = hosts.get(host)?.answers.get(question)?;
+        (arrived_at.elapsed() < LASTS).then(|| answer.clone())
     }
 
-    pub(super) fn insert(&self, host: &str, question: &str, answer: &str, asked_at: Instant) {
-        self.answers()
-            .insert((host.to_owned(), question.to_owned()), (asked_at, answer.to_owned()));
+    pub(super) fn insert(&self, host: &str, question: String, answer: &str) {
+        let dated = (Instant::now(), answer.to_owned());
+        self.hosts().entry(host.to_owned()).or_default().answers.insert(question, dated);
+    }
+
+    /// Adds to the questions of a host's inventory, and returns the others.
+    pub(super) fn extend_inventory(&self, host: &str, questions: &[String]) -> Vec<String> {
+        let mut hosts = self.hosts();
+        let all = &mut hosts.entry(host.to_owned()).or_default().inventory_questions;
+        all.extend(questions.iter().cloned());
+        all.iter().filter(|other| !questions.contains(other)).cloned().collect()
     }
 
     /// For a script that changes a host, or a wait for a change. Two names may lead to one machine, so all are forgotten.
     pub(super) fn forget(&self) {
-        self.answers().clear();
+        self.hosts().values_mut().for_each(|host| host.answers.clear());
     }
 
-    fn answers(&self) -> MutexGuard<'_, Answers> {
+    fn hosts(&self) -> MutexGuard<'_, BTreeMap<String, OfHost>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

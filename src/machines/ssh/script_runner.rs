@@ -10,13 +10,16 @@ use crate::base::amount::TimeSpan;
 use crate::base::awaited::Awaited;
 use crate::base::finding::Finding;
 use crate::evidence::debug_log::{self, Logged};
-use crate::machines::script::{Script, UNLIMITED, with_stderr};
-use crate::machines::ssh::login::{Login, lost_connection};
+use crate::machines::script::{Script, UNLIMITED, probe_functions, quote, with_stderr};
+use crate::machines::ssh::login::{BegunLogin, Login, lost_connection};
 use crate::machines::ssh::recent_answers::RecentAnswers;
 use crate::machines::ssh::shell::{Broken, SSH_FAILED, Shell};
 
 /// How long a shell may take to begin a script.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The variable in which each shell keeps the probe's functions, so that their 50 kB travel only once.
+pub(super) const PROBE_FUNCTIONS: &str = "probe_functions";
 
 #[derive(Debug)]
 pub(super) struct SshClient {
@@ -24,6 +27,8 @@ pub(super) struct SshClient {
     pub recent: RecentAnswers,
     /// The shell of each host. It is locked, and taken out, while it runs a script.
     shells: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Option<Shell>>>>>,
+    /// The logins that were begun before a script needed them.
+    begun: Mutex<BTreeMap<String, BegunLogin>>,
 }
 
 /// A script that runs on a host. If it is dropped before its end, the connection is closed.
@@ -42,7 +47,21 @@ pub(super) struct Call {
 
 impl SshClient {
     pub(super) fn new(login: Login) -> Self {
-        Self { login, recent: RecentAnswers::default(), shells: std::sync::Mutex::default() }
+        Self {
+            login,
+            recent: RecentAnswers::default(),
+            shells: std::sync::Mutex::default(),
+            begun: Mutex::default(),
+        }
+    }
+
+    /// Lets ssh log in while this process does something else. The first script reports any failure.
+    pub(super) async fn log_in_ahead(&self, host: &str) {
+        if self.slot(host).lock().await.is_none()
+            && let Some(begun) = self.login.begin(host).await
+        {
+            self.begun.lock().await.insert(host.to_owned(), begun);
+        }
     }
 
     /// Runs a script on its host, and passes each line of its stdout to `on_line`.
@@ -52,6 +71,15 @@ impl SshClient {
         on_line: &mut (dyn FnMut(String) + Send),
     ) -> Result<(), Finding> {
         self.recent.forget();
+        self.run_read_only(script, on_line).await
+    }
+
+    /// The same for a script that changes nothing.
+    pub(super) async fn run_read_only(
+        &self,
+        script: &Script,
+        on_line: &mut (dyn FnMut(String) + Send),
+    ) -> Result<(), Finding> {
         let text = script.to_string();
         self.start(&script.host, &text, UNLIMITED, &script.purpose, script.failure())
             .await?
@@ -91,11 +119,13 @@ impl SshClient {
             return Ok(Call { host, shell, slot, limit, failed, logged, _awaited: awaited });
         }
         let mut login = Logged::begin(format!("ssh: log in to `{host}`"));
-        let shell = Box::pin(self.login.open(&host)).await;
+        let begun = self.begun.lock().await.remove(&host);
+        let shell = Box::pin(self.login.open(&host, begun)).await;
         let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
         login.end_with(&shell.stderr, "ok");
         let mut call = Call { host, shell, slot, limit, failed, logged, _awaited: awaited };
-        match call.shell.begin(script, BEGIN_TIMEOUT).await {
+        let script = format!("{PROBE_FUNCTIONS}={}\n{script}", quote(&probe_functions()));
+        match call.shell.begin(&script, BEGIN_TIMEOUT).await {
             Ok(()) => Ok(call),
             Err(broken) => Err(call.explain(broken)),
         }

@@ -389,6 +389,8 @@ impl Machines {
 }
 
 impl HostOperations for Machines {
+    async fn log_in_ahead(&self) {}
+
     async fn check_started(&self, _: &Job) -> Result<(), Finding> {
         Ok(())
     }
@@ -397,6 +399,13 @@ impl HostOperations for Machines {
         self.0.with(|State { world, .. }| {
             let has_joined = world.reach(&start.place().host).ok()?.leader().is_some();
             world.joins_stall.then_some(has_joined)
+        })
+    }
+
+    async fn peers_have_connected(&self, start: &Job, _: &Observation) -> bool {
+        self.0.with(|State { world, probed_file, .. }| {
+            let host = world.reach(&start.place().host);
+            probed_file.is_some() && host.is_ok_and(|host| host.leader().is_some())
         })
     }
 

@@ -9,7 +9,7 @@ use crate::machines::ssh::login::{Destination, HostConfig, Login};
 
 impl Login {
     /// How to reach a host. If the configuration has no jump host for it, it is reached like the sibling.
-    pub(super) async fn destination<'a>(&self, host: &'a str) -> Result<Destination<'a>, Finding> {
+    pub(super) async fn destination(&self, host: &str) -> Result<Destination, Finding> {
         let own = self.configured(host, host, &[]).await?;
         let is_unconfigured = own.config.jump_host().is_none() && own.config.is_at(host);
         let Some(sibling) = self.sibling.as_ref().filter(|_| is_unconfigured) else {

@@ -145,9 +145,9 @@ pub(super) fn rejects_password(broken: &Broken) -> bool {
     matches!(broken, Broken::Ended { stderr, .. } if line_with(stderr, &REJECTS_PASSWORD).is_some())
 }
 
-impl Destination<'_> {
+impl Destination {
     pub(super) fn explain(&self, broken: Broken) -> Finding {
-        let host = self.host;
+        let host = &self.host;
         let login = shell_words::join(self.shown.iter().chain([&self.name]));
         let no_shell = |problem| {
             let help = format!("check that this command works: `ssh {login} sudo sh -c true`");

@@ -190,7 +190,7 @@ impl Master {
 }
 
 impl OwnMaster {
-    fn spawn(to: &Destination<'_>) -> io::Result<(Child, Self)> {
+    fn spawn(to: &Destination) -> io::Result<(Child, Self)> {
         let folder = private_folder()?;
         let mut ssh = Command::new("sh");
         ssh.args(["-c", UNTIL_INPUT_ENDS])

@@ -36,6 +36,7 @@ const IF_KNOWN: [(&str, &str); 4] = [
 ];
 
 /// The output of `ssh -G`, which has the defaults too.
+#[derive(Debug)]
 pub(super) struct HostConfig(BTreeMap<String, String>);
 
 impl HostConfig {

@@ -22,7 +22,7 @@ impl Inventory<'_> {
         &self,
         version: Option<Version>,
     ) -> Result<Option<Template>, Finding> {
-        let answer = self.session.recall_one("images").await?;
+        let answer = self.session.ask_one("images".to_owned()).await?;
         let images = listed(&answer, &Values::new()).unwrap_or_default();
         let is_etcd = |image: &&String| {
             let name = image.rsplit('/').next().unwrap_or(image);

@@ -73,7 +73,7 @@ impl Inventory<'_> {
             questions.push((Topic::PublicKey(key.clone()), question("public_key", [key])));
         }
         questions.extend(applicable([(Topic::Selinux, selinux::of_start(facts, &values))]));
-        let answers = self.session.ask_named(questions).await?;
+        let answers = self.session.recall_as_account(questions).await?;
         let answer = |topic| answers.to(&topic);
 
         let compared = pairs.into_iter().filter_map(|(certificate, key)| {
@@ -219,7 +219,11 @@ fn questions(
             Some(question("space", [&data.path, data.wal_dir.as_deref().unwrap_or_default()])),
         ),
         (Topic::FileSystems, Some(disks::of_written_paths(facts))),
-        (Topic::Reach, Some(question("reach", peers.iter().map(|peer| destination(own, peer))))),
+        (
+            Topic::Reach,
+            (!peers.is_empty())
+                .then(|| question("reach", peers.iter().map(|peer| destination(own, peer)))),
+        ),
         (Topic::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
         (Topic::Mentions, mentions(own)),
         (

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use tokio::time::Instant;
 
 use crate::base::finding::Finding;
 use crate::evidence::debug_log;
-use crate::machines::script::{probe_functions, quote};
-use crate::machines::ssh::script_runner::SshClient;
+use crate::machines::script::quote;
+use crate::machines::ssh::script_runner::{PROBE_FUNCTIONS, SshClient};
 
 /// How long a host may stay silent. It is short, in case a disk hangs.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -63,7 +62,7 @@ impl Session<'_> {
         let mark = format!("-- etcdplan {} --", process::id());
         // Many questions are expected to fail, so only the log wants their errors.
         let errors = if debug_log::is_on() { "" } else { " 2>/dev/null" };
-        let mut script = format!("{}\nset +eu\nexec </dev/null{errors}\n", probe_functions());
+        let mut script = format!("eval \"${PROBE_FUNCTIONS}\"\nset +eu\nexec </dev/null{errors}\n");
         for question in questions {
             script.extend([question, "\nprintf '\\n%s\\n' '", &mark, "'\n"]);
         }
@@ -82,19 +81,43 @@ impl Session<'_> {
         Ok(answers.map(|lines| Answer(lines.join("\n").trim_end().to_owned())).collect())
     }
 
-    /// [`ask`](Self::ask), for questions that only read. Those that were just answered are not asked again.
+    /// [`ask`](Self::ask), for the questions of an inventory. Those that were just answered are not asked again.
     pub(super) async fn recall(&self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
-        let (recent, asked_at) = (&self.ssh.recent, Instant::now());
-        let known: Option<Vec<_>> =
-            questions.iter().map(|question| recent.get(&self.host, question).map(Answer)).collect();
-        if let Some(answers) = known {
-            return Ok(answers);
+        let likely = self.ssh.recent.extend_inventory(&self.host, questions);
+        self.recall_after(None, questions, &likely).await
+    }
+
+    /// [`recall`](Self::recall), for questions whose answers depend on the first one, which chooses the account.
+    pub(super) async fn recall_as_account<N: Ord>(
+        &self,
+        questions: Vec<(N, String)>,
+    ) -> Result<Answers<N>, Finding> {
+        let (names, questions): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
+        let answers = self.recall_after(questions.first(), &questions, &[]).await?;
+        Ok(Answers(names.into_iter().zip(answers).collect()))
+    }
+
+    /// If a round trip is needed, it begins with the `set_up`, and also fetches the answers that are `likely` next.
+    async fn recall_after(
+        &self,
+        set_up: Option<&String>,
+        questions: &[String],
+        likely: &[String],
+    ) -> Result<Vec<Answer>, Finding> {
+        let key = |question: &String| format!("{}\n{question}", set_up.map_or("", String::as_str));
+        let (recent, all) = (&self.ssh.recent, questions.iter().chain(likely));
+        let known =
+            all.clone().filter_map(|it| Some((it.clone(), recent.get(&self.host, &key(it))?)));
+        let mut known: BTreeMap<_, _> = known.collect();
+        if !questions.iter().all(|question| known.contains_key(question)) {
+            let open = all.filter(|it| !known.contains_key(*it) && Some(*it) != set_up);
+            let open: Vec<_> = set_up.into_iter().chain(open).cloned().collect();
+            for (Answer(answer), question) in self.ask(&open).await?.into_iter().zip(open) {
+                recent.insert(&self.host, key(&question), &answer);
+                known.insert(question, answer);
+            }
         }
-        let answers = self.ask(questions).await?;
-        for (question, Answer(answer)) in questions.iter().zip(&answers) {
-            recent.insert(&self.host, question, answer, asked_at);
-        }
-        Ok(answers)
+        Ok(questions.iter().map(|it| Answer(known.get(it).cloned().unwrap_or_default())).collect())
     }
 
     pub(super) async fn ask_one(&self, question: String) -> Result<Answer, Finding> {
