@@ -58,7 +58,7 @@ fn may_have_quorum(plan: &Document, step: &Step) -> bool {
 impl Alternative {
     pub(super) fn footnote(self) -> Option<&'static str> {
         (self == Self::MoveLeader)
-            .then_some("If the leader changes during the run, `apply` moves leadership as needed.")
+            .then_some("If the leader changes, `apply` first moves leadership as needed.")
     }
 
     pub(super) const fn short(self) -> &'static str {

@@ -219,7 +219,9 @@ impl<'p> Effects<'p> {
         }
         let words = match self.reader {
             Reader::Operator => {
-                format!("its client URL goes away; to update clients first, pause with `--until {until}`")
+                format!(
+                    "its client URL goes away; to update clients first, pause with `--until {until}`"
+                )
             }
             Reader::Reviewer => "its client URL goes away, with no pause to update clients".into(),
         };

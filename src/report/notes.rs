@@ -79,7 +79,6 @@ pub(crate) fn outlook(summary: Summary) -> String {
 
 fn step_count(summary: Summary) -> String {
     let Summary { steps, manual_steps, .. } = summary;
-    let by_hand =
-        if manual_steps > 0 { format!(", {manual_steps} manual") } else { String::new() };
+    let by_hand = if manual_steps > 0 { format!(", {manual_steps} manual") } else { String::new() };
     format!("{}{by_hand}.", counted(steps, "step"))
 }

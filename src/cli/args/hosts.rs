@@ -7,7 +7,7 @@ use crate::cli::connection::SshFlags;
 #[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Machines")]
 pub(in crate::cli) struct HostFlags {
-    /// Inspect the hosts and restart members whose settings have drifted. Default with `policy.refresh`
+    /// Inspect the hosts and restart members whose settings have drifted. Implied by `policy.refresh`
     #[arg(long, overrides_with_all = ["refresh", "no_refresh"])]
     pub refresh: bool,
     /// Compare against the last applied settings instead of inspecting the hosts

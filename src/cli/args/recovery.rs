@@ -39,7 +39,7 @@ pub(in crate::cli) struct Recover {
     /// The etcdutl binary used to check that the backup is readable
     #[arg(long, value_name = "PROGRAM")]
     pub etcdutl: Option<PathBuf>,
-    /// Restart the surviving member as a one-member cluster instead of restoring a new cluster
+    /// Restart the surviving member as a single-member cluster instead of restoring to a new cluster
     #[arg(long, conflicts_with = "backup")]
     pub in_place: bool,
     /// Save the recovery plan to this file for `apply`

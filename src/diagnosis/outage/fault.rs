@@ -86,7 +86,9 @@ impl Fault {
                 format!("{is} down, and ssh cannot reach the host{}", if is_one { "" } else { "s" })
             }
             Cause::Network if self.runs => format!("{is} running, but {is} cut off by the network"),
-            cause if self.runs => format!("{is} running but cannot serve requests {}", because(cause)),
+            cause if self.runs => {
+                format!("{is} running but cannot serve requests {}", because(cause))
+            }
             cause => format!("cannot start {}", because(cause)),
         };
         format!("{names} {what}")

@@ -227,7 +227,7 @@ impl MemberOnHost<'_> {
         let (key, _) =
             values.iter().find(|(key, value)| Mistake::in_value(key, value, None).is_some())?;
         let (peer, facts) = self.peers.first()?;
-        Some(format!("{peer} has `{}`", facts.settings()?.get(key)?).into())
+        Some(format!("on {peer}, it is set to `{}`", facts.settings()?.get(key)?).into())
     }
 
     /// What keeps a process from serving.
