@@ -123,7 +123,7 @@ impl BoltDatabase {
             if size > self.size() {
                 return Err(damaged());
             }
-            let entries: Vec<_> = page.entries().collect();
+            let entries = page.entry_list();
             if page.is_leaf() {
                 for (key, value) in entries.into_iter().rev() {
                     visit(key, page.bytes.get(value).ok_or_else(damaged)?);
@@ -317,6 +317,14 @@ impl BoltPage {
             };
             Some((self.bytes.get(key..key + length)?, value))
         })
+    }
+
+    /// `collect` would grow the list several times for each page.
+    fn entry_list(&self) -> Vec<(&[u8], Range<usize>)> {
+        let entries = self.entries();
+        let mut list = Vec::with_capacity(entries.size_hint().1.unwrap_or_default());
+        list.extend(entries);
+        list
     }
 
     fn value(&self, key: &[u8]) -> Option<Range<usize>> {

@@ -7,6 +7,7 @@
 mod prefixes;
 
 use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -58,10 +59,10 @@ pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::R
 
 /// How many keys exist. Up to 3.5, `etcdutl snapshot status` counts all their revisions instead.
 pub(crate) fn count_keys(file: &File) -> io::Result<u64> {
-    let (mut seen, mut keys) = (BTreeSet::new(), 0);
+    let (mut seen, mut keys) = (ByHash::default(), 0);
     BoltDatabase::from_file(file)?.visit(b"key", |revision, entry| {
         let Some(entry) = Revision::new(revision, entry) else { return };
-        keys += u64::from(seen.insert(entry.key_hash()) && !entry.is_deletion);
+        seen.entry(entry.key_hash()).or_insert_with(|| keys += u64::from(!entry.is_deletion));
     })?;
     Ok(keys)
 }
@@ -96,11 +97,28 @@ impl<'a> Revision<'a> {
     }
 }
 
+/// A value for the hash of each key. Many shallow trees are faster than one deep tree, and a hash table would need
+/// twice the memory while it grows.
+struct ByHash<V>(Vec<BTreeMap<u64, V>>);
+
+impl<V> Default for ByHash<V> {
+    fn default() -> Self {
+        Self((0..=u16::MAX >> 2).map(|_| BTreeMap::new()).collect())
+    }
+}
+
+impl<V> ByHash<V> {
+    #[expect(clippy::indexing_slicing, reason = "there is a tree for each number of 14 bits")]
+    fn entry(&mut self, hash: u64) -> Entry<'_, u64, V> {
+        let [low, high, ..] = hash.to_le_bytes();
+        self.0[usize::from(u16::from_le_bytes([low, high]) >> 2)].entry(hash)
+    }
+}
+
 /// One pass over all revisions.
 #[derive(Default)]
 struct Count {
-    /// By the hash of each key.
-    keys: BTreeMap<u64, KeyCount>,
+    keys: ByHash<KeyCount>,
     prefixes: PrefixTree,
     largest: Ranking,
     most_rewritten: Ranking,

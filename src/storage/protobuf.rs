@@ -30,12 +30,34 @@ pub(super) fn parts(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
 /// Whether a message can be read to its end.
 pub(super) fn is_whole(mut message: &[u8]) -> bool {
     while !message.is_empty() {
+        // Every revision of a database passes through here, and most of its fields are small.
+        if let Some(rest) = after_short_field(message) {
+            message = rest;
+            continue;
+        }
         let Ok((field, kind)) = decode_key(&mut message) else { return false };
         if skip_field(kind, field, &mut message, DecodeContext::default()).is_err() {
             return false;
         }
     }
     true
+}
+
+/// Skips a field whose tag has one byte, and whose number or length has up to three.
+fn after_short_field(message: &[u8]) -> Option<&[u8]> {
+    let [tag @ 0x08..0x80, rest @ ..] = message else { return None };
+    let ([low, middle, high], rest) = match *rest {
+        [low @ ..0x80, ref rest @ ..] => ([low, 0, 0], rest),
+        [low, middle @ ..0x80, ref rest @ ..] => ([low, middle, 0], rest),
+        [low, middle, high @ ..0x80, ref rest @ ..] => ([low, middle, high], rest),
+        _ => return None,
+    };
+    let digit = |byte: u8| usize::from(byte & 0x7f);
+    match tag & 7 {
+        0 => Some(rest),
+        2 => rest.get(digit(low) | digit(middle) << 7 | digit(high) << 14..),
+        _ => None,
+    }
 }
 
 /// Each field as (tag, value or length, bytes). Iteration stops where the message is damaged.
@@ -67,4 +89,19 @@ pub(super) fn encode(numbers: &[u64], part: &[u8]) -> Vec<u8> {
         message.extend(part);
     }
     message
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_whole_only_with_its_last_byte() {
+        for length in [1, 127, 128, 16_383, 16_384, 1 << 21] {
+            let mut message = encode(&[0, 300, 70_000, u64::MAX], &vec![0; length]);
+            assert!(is_whole(&message), "{length}");
+            message.pop();
+            assert!(!is_whole(&message), "{length}");
+        }
+    }
 }

@@ -76,7 +76,7 @@ impl Expected {
 
     /// `None`: the page is damaged. Otherwise, the pages that it points to are added to `below`.
     fn check(self, page: &BoltPage, below: &mut Vec<(u64, Self)>) -> Option<()> {
-        let entries: Vec<_> = page.entries().collect();
+        let entries = page.entry_list();
         let keys = || entries.iter().map(|(key, _)| *key);
         let is_in_order = keys().chain(self.until.as_deref()).is_sorted_by(|key, next| key < next)
             && keys().next().is_none_or(|key| !key.is_empty() && self.from.as_deref() <= Some(key));
