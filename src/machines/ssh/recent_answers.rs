@@ -1,6 +1,7 @@
 //! What the hosts have just answered, so that several checks in a row probe a host only once.
 //!
-//! No script relies on these answers: its guards check the host when it acts.
+//! A script's guards check the data and the files that it edits when it acts. The certificates and the etcd binary have no
+//! such guard, so answers about them are never reused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -33,6 +34,10 @@ impl RecentAnswers {
     pub(super) fn insert(&self, host: &str, question: String, answer: &str) {
         let dated = (Instant::now(), answer.to_owned());
         self.hosts().entry(host.to_owned()).or_default().answers.insert(question, dated);
+    }
+
+    pub(super) fn remove(&self, host: &str, question: &str) {
+        self.hosts().get_mut(host).and_then(|host| host.answers.remove(question));
     }
 
     /// Adds to the questions of a host's inventory, and returns the others.

@@ -43,6 +43,13 @@ enum Topic {
     PublicKey(String),
 }
 
+impl Topic {
+    /// Another tool may be replacing the certificates or etcd during a rolling restart.
+    const fn must_be_fresh(&self) -> bool {
+        matches!(self, Self::File(_) | Self::PublicKey(_) | Self::Version)
+    }
+}
+
 impl Inventory<'_> {
     /// Completes the facts. `peers` has the `host:port` of each member to connect to.
     pub(super) async fn add_readiness(
@@ -73,7 +80,7 @@ impl Inventory<'_> {
             questions.push((Topic::PublicKey(key.clone()), question("public_key", [key])));
         }
         questions.extend(applicable([(Topic::Selinux, selinux::of_start(facts, &values))]));
-        let answers = self.session.recall_as_account(questions).await?;
+        let answers = self.session.recall_as_account(questions, Topic::must_be_fresh).await?;
         let answer = |topic| answers.to(&topic);
 
         let compared = pairs.into_iter().filter_map(|(certificate, key)| {

@@ -44,6 +44,11 @@ fn outline(question: &str) -> String {
     words.iter().map(|word| if is_name(word) { word } else { "…" }).collect::<Vec<_>>().join(" ")
 }
 
+/// What an answer is remembered by.
+fn key(set_up: Option<&String>, question: &str) -> String {
+    format!("{}\n{question}", set_up.map_or("", String::as_str))
+}
+
 impl Session<'_> {
     /// Asks all questions in one round trip.
     pub(super) async fn ask(&self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
@@ -91,7 +96,11 @@ impl Session<'_> {
     pub(super) async fn recall_as_account<N: Ord>(
         &self,
         questions: Vec<(N, String)>,
+        must_be_fresh: fn(&N) -> bool,
     ) -> Result<Answers<N>, Finding> {
+        for (_, question) in questions.iter().filter(|(name, _)| must_be_fresh(name)) {
+            self.ssh.recent.remove(&self.host, &key(questions.first().map(|it| &it.1), question));
+        }
         let (names, questions): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
         let answers = self.recall_after(questions.first(), &questions, &[]).await?;
         Ok(Answers(names.into_iter().zip(answers).collect()))
@@ -104,16 +113,16 @@ impl Session<'_> {
         questions: &[String],
         likely: &[String],
     ) -> Result<Vec<Answer>, Finding> {
-        let key = |question: &String| format!("{}\n{question}", set_up.map_or("", String::as_str));
         let (recent, all) = (&self.ssh.recent, questions.iter().chain(likely));
-        let known =
-            all.clone().filter_map(|it| Some((it.clone(), recent.get(&self.host, &key(it))?)));
+        let known = all
+            .clone()
+            .filter_map(|it| Some((it.clone(), recent.get(&self.host, &key(set_up, it))?)));
         let mut known: BTreeMap<_, _> = known.collect();
         if !questions.iter().all(|question| known.contains_key(question)) {
             let open = all.filter(|it| !known.contains_key(*it) && Some(*it) != set_up);
             let open: Vec<_> = set_up.into_iter().chain(open).cloned().collect();
             for (Answer(answer), question) in self.ask(&open).await?.into_iter().zip(open) {
-                recent.insert(&self.host, key(&question), &answer);
+                recent.insert(&self.host, key(set_up, &question), &answer);
                 known.insert(question, answer);
             }
         }
