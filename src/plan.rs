@@ -9,6 +9,7 @@ pub(crate) mod advice;
 pub(crate) mod api_servers;
 pub(crate) mod assumed_health;
 mod bootstrap;
+mod canary;
 mod change;
 mod change_id;
 mod cluster_at_each_step;

@@ -209,8 +209,8 @@ const STORIES: &[Story] = &[
         by_name: &[DEBIAN],
     },
     Story {
-        name: "closed-peer-port",
-        run: starts::a_member_that_its_peers_cannot_reach_stops_the_run,
+        name: "bad-restarts",
+        run: starts::a_rolling_restart_stops_in_time,
         by_default: &[DEBIAN],
         by_name: &[],
     },

@@ -38,13 +38,24 @@ pub(crate) fn a_slow_stop_is_waited_for(_: &Layout) {
     assert_eq!(quota(2), RAISED_QUOTA);
 }
 
-/// The member serves over the connections that it opens itself, so it looks healthy at first.
-pub(crate) fn a_member_that_its_peers_cannot_reach_stops_the_run(_: &Layout) {
+/// In each case, the restarted member looks healthy at first.
+pub(crate) fn a_rolling_restart_stops_in_time(_: &Layout) {
     operator::adopt();
     make_leader(3, &[1, 2, 3]);
-    let unit = "/etc/systemd/system/etcd.service.d/firewall.conf";
-    write(1, unit, "[Service]\nExecStartPre=+/bin/sh -c 'ip rule add sport 2380 blackhole'\n");
     let others = [2, 3].map(process);
-    apply("--restart all --step-timeout 10s", 1).mentions(&["h1", "cannot connect"]);
+    let add_to_unit = |line: &str| {
+        write(1, "/etc/systemd/system/etcd.service.d/trial.conf", &format!("[Service]\n{line}\n"));
+    };
+
+    add_to_unit("Restart=no\nRuntimeMaxSec=2");
+    apply("--restart all --step-timeout 10s", 5).mentions(&["h1"]);
+    assert_eq!([2, 3].map(process), others);
+    add_to_unit("");
+    bed::run(1, "systemctl daemon-reload; systemctl restart etcd");
+
+    // It still serves, over the connections that it opens itself.
+    add_to_unit("ExecStartPre=+/bin/sh -c 'ip rule add sport 2380 blackhole'");
+    operator::set_variable("ETCD_SNAPSHOT_COUNT", "12345");
+    apply("--sync-settings --step-timeout 10s", 5).mentions(&["h1", "cannot connect"]);
     assert_eq!([2, 3].map(process), others);
 }

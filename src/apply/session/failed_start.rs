@@ -92,6 +92,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             start.next_probe.is_some() && start.job.step == Some(self.history.steps_done + 1);
         let has_peers = is_current
             && !start.job.is_new()
+            && self.plan.canary().map(|step| step.id) != start.job.step
             && live.health == Health::Healthy
             && self.backend.hosts().peers_have_connected(&start.job, &self.progress.seen).await;
         if has_peers {

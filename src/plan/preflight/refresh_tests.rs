@@ -150,3 +150,15 @@ fn a_member_that_joins_during_an_upgrade_may_miss_it() {
     bed.host(4).readiness.version = "3.5.31".parse().ok();
     assert!(!warns(&bed));
 }
+
+#[test]
+fn the_first_restart_is_a_canary_unless_the_plan_only_tunes() {
+    let (mut bed, record) = settled("m1 m2 m3");
+    bed.ask_for("ETCD_SNAPSHOT_COUNT", "5000");
+    let tuning = bed.refreshed(&record);
+    assert_eq!((restarts(&tuning).len(), tuning.canary()), (3, None));
+    bed.store(3, "GOGC", "10");
+    for plan in [bed.refreshed(&record), Bed::restart().plan()] {
+        assert_eq!(plan.canary().map(|step| step.id), Some(1));
+    }
+}
