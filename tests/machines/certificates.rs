@@ -17,7 +17,7 @@ const PAGE: &str = include_str!("../../docs/certificates.md");
 pub(crate) fn run(layout: &Layout) {
     begin_with_http(layout);
     let writers = Writers::start();
-    operator::adopt();
+    operator::adopt_with_policies(&folder().join("ssh/config"));
     operator::edit(|topology| {
         let connect = topology["connect"].as_mapping_mut().unwrap();
         connect.retain(|key, _| key == "endpoints");

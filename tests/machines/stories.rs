@@ -116,8 +116,8 @@ fn force_new_cluster_is_refused() {
         ("ETCD_CONFIG_FILE=/etc/etcd/rescue.yaml", variables, "/etc/etcd/rescue.yaml"),
     ] {
         run(3, &format!("echo '{text}' >>{to}"));
-        let (_, told) = etcdplan(&["apply", "-f", &file, "--restart", "h3", "--yes"], 3);
-        assert!(told.contains("E0515") && told.contains(named), "{told}");
+        let (plan, _) = etcdplan(&["apply", "-f", &file, "--restart", "h3", "--yes"], 3);
+        assert!(plan.contains("E0515") && plan.contains(named), "{plan}");
         let (said, told) = etcdplan(&["plan", "-f", &file, "--restart", "h1", "--check-hosts"], 0);
         assert!((said + &told).contains("W0513"));
         run(3, &format!("rm -f {drop_in}; cp /root/settings {variables}"));

@@ -280,7 +280,7 @@ fn sudo_is_needed_only_for_the_key() {
     let options =
         r#"restrict,port-forwarding,permitopen="*:2379",permitopen="*:2380",command="false""#;
     run(1, &format!("sed -i 's/^/{options} /' /home/ops/.ssh/authorized_keys"));
-    let plan = operator::plan(&own_certificate(), 0);
+    let plan = operator::plan(&format!("--no-refresh {}", own_certificate()), 0);
     assert!(plan.stdout.contains("No changes.") && !plan.all.contains("W0570"));
 }
 

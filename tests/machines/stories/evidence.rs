@@ -90,10 +90,10 @@ pub(super) fn a_member_with_only_its_log_is_replaced() {
     let replace = ["apply", "-f", &file, "--replace", "h4", "--yes"];
     fs::write(&file, text.replace("name: h4\n", "name: h4\n    host: { walDir: /fast/wal }\n"))
         .unwrap();
-    assert!(etcdplan(&replace, 0).1.contains("`/fast` does not exist"));
+    assert!(etcdplan(&replace, 0).0.contains("`/fast` does not exist"));
     run(4, "systemctl stop etcd; rm -r /var/lib/etcd/default/member; ls /fast/wal/*.wal");
-    let (_, told) = etcdplan(&replace, 0);
-    assert!(!told.contains("W0514"), "{told}");
+    let (plan, told) = etcdplan(&replace, 0);
+    assert!(!(plan + &told).contains("W0514"));
 }
 
 /// The path of a copy of the topology file with one more line.
