@@ -7,8 +7,8 @@
 mod prefixes;
 
 use std::cmp::Reverse;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::collections::hash_map::Entry;
 use std::fs::File;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::io;
@@ -16,7 +16,7 @@ use std::num::NonZeroU32;
 
 use super::backup_contents::{compacted_revision, revision};
 use super::bbolt::BoltDatabase;
-use super::protobuf::{number, part};
+use super::protobuf::{fields, number};
 use crate::evidence::keyspace::{Keyspace, NamedUsage, Usage};
 
 use prefixes::PrefixTree;
@@ -79,11 +79,19 @@ struct Revision<'a> {
 impl<'a> Revision<'a> {
     /// `None` for the empty entry with which a restore raises the revision. No key has an empty name.
     fn new(revision: &[u8], entry: &'a [u8]) -> Option<Self> {
-        let key = part(entry, 1);
+        let (mut key, mut value, mut lease): (&[u8], &[u8], _) = Default::default();
+        for (field, number, part) in fields(entry) {
+            match field {
+                1 => key = part,
+                5 => value = part,
+                6 => lease = Some(number).filter(|lease| *lease != 0),
+                _ => {}
+            }
+        }
         (!key.is_empty()).then(|| Self {
             key,
-            bytes: (key.len() + part(entry, 5).len()).try_into().unwrap_or_default(),
-            lease: Some(number(entry, 6)).filter(|lease| *lease != 0),
+            bytes: (key.len() + value.len()).try_into().unwrap_or_default(),
+            lease,
             // The revision has 17 bytes, and a tombstone has a mark after them.
             is_deletion: revision.get(17) == Some(&b't'),
         })
@@ -97,21 +105,19 @@ impl<'a> Revision<'a> {
     }
 }
 
-/// A value for the hash of each key. Many shallow trees are faster than one deep tree, and a hash table would need
-/// twice the memory while it grows.
-struct ByHash<V>(Vec<BTreeMap<u64, V>>);
+#[expect(clippy::disallowed_types, reason = "it is never iterated")]
+type Table<V> = std::collections::HashMap<u64, V>;
 
-impl<V> Default for ByHash<V> {
-    fn default() -> Self {
-        Self((0..=u16::MAX >> 2).map(|_| BTreeMap::new()).collect())
-    }
-}
+/// A value for the hash of each key. A single table would need half as much memory again while it grows.
+#[derive(Default)]
+struct ByHash<V>([Table<V>; 32]);
 
 impl<V> ByHash<V> {
-    #[expect(clippy::indexing_slicing, reason = "there is a tree for each number of 14 bits")]
+    #[expect(clippy::indexing_slicing, reason = "the index is a remainder")]
     fn entry(&mut self, hash: u64) -> Entry<'_, u64, V> {
-        let [low, high, ..] = hash.to_le_bytes();
-        self.0[usize::from(u16::from_le_bytes([low, high]) >> 2)].entry(hash)
+        let [low, ..] = hash.to_le_bytes();
+        let index = usize::from(low) % self.0.len();
+        self.0[index].entry(hash)
     }
 }
 

@@ -61,7 +61,7 @@ fn after_short_field(message: &[u8]) -> Option<&[u8]> {
 }
 
 /// Each field as (tag, value or length, bytes). Iteration stops where the message is damaged.
-fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, u64, &[u8])> {
+pub(super) fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, u64, &[u8])> {
     iter::from_fn(move || {
         let (field, kind) = decode_key(&mut message).ok()?;
         let number = decode_varint(&mut message).ok()?;
