@@ -1,5 +1,5 @@
 //! Compares etcdplan with etcdctl: how long each task takes, and how long it blocks client writes.
-//! etcdctl is used in a plain and in a careful way. `docs/benchmarks.md` shows the commands of both.
+//! etcdctl is used in a plain and in a careful way. `TASKS` has the commands of both.
 //!
 //! ```sh
 //! cargo bench                                  # all tasks
