@@ -159,7 +159,7 @@ fn join() {
 /// Both `apply` and the printed scripts refuse, and the member stays.
 fn is_refused(why: &str) -> String {
     let refusal = apply(3);
-    let unwrapped = refusal.replace("\n  │", "");
+    let unwrapped = refusal.replace("\n  │", "").replace('\n', " ");
     assert!(unwrapped.contains("E0514") && unwrapped.contains(why), "{refusal}");
     assert!(members().contains("10.77.0.15"));
     let said = by_hand();

@@ -63,7 +63,8 @@ pub(super) fn a_restart_without_its_settings_is_no_success() {
     run(3, "echo 'GOGC=50 exec etcd' >/opt/run");
     etcdplan(&sync, 0);
     assert!(etcdplan(&sync, 0).0.contains("No changes."));
-    run(3, &format!("rm {drop_in}; systemctl daemon-reload"));
+    // A process that kept `GOGC` would be drift in the next story.
+    run(3, &format!("rm {drop_in}; systemctl daemon-reload; systemctl restart etcd"));
 }
 
 /// etcd takes any text for `--auth-token`, and only then finds that it has no such type.
