@@ -285,7 +285,7 @@ impl Disaster {
                 assert!(self.seen() & self.broken != 0 || whole.is_none(), "a log has everything");
             }
             "E0483" | "E0484" => self.named &= !it,
-            "E0482" | "E0486" if finding.message.as_str().contains(" runs, ") => {
+            "E0482" | "E0486" if finding.message.as_str().contains(" is running, ") => {
                 self.fates[member] = Fate::Stopped;
             }
             // The operator lists the member correctly in the file, by id if necessary.
