@@ -119,6 +119,7 @@ const INSTALLATION: &[Check] = &[
     (Cause::Certificates, certificates::are_configured),
     (Cause::Certificates, certificates::are_mounted),
     (Cause::Address, network::can_listen),
+    (Cause::Address, network::can_share_client_port),
     (Cause::Address, network::listens_no_wider),
     (Cause::Address, network::closes_listeners),
     (Cause::Address, network::serves_kubelet_probes),

@@ -1,10 +1,11 @@
 //! The manual's page on certificates, block by block: from http to https, a renewal, and a new CA.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use serde_yaml::Value;
-use support::{Order, Pki};
+use support::{Order, Pki, Program};
 
 use crate::bed::{self, address, folder, succeed};
 use crate::cluster::{await_health, process, use_https, voters};
@@ -13,6 +14,11 @@ use crate::operator::{self, TOPOLOGY, assert_no_changes, desk, etcdplan, plan};
 use crate::writers::Writers;
 
 const PAGE: &str = include_str!("../../docs/certificates.md");
+
+/// The directory of an etcd that is new enough for the page.
+pub(crate) fn etcd() -> PathBuf {
+    Program::release("3.5.").path("")
+}
 
 pub(crate) fn run(layout: &Layout) {
     begin_with_http(layout);

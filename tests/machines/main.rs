@@ -353,6 +353,8 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
         Bed::boot_with(&folder, layout.name, Some(&upgrades::first_etcd()))
     } else if name.starts_with("downgrades::") {
         Bed::boot_with(&folder, layout.name, Some(&downgrades::first_etcd()))
+    } else if name.starts_with("certificates::") {
+        Bed::boot_with(&folder, layout.name, Some(&certificates::etcd()))
     } else {
         Bed::boot(&folder, layout.name)
     };

@@ -1,7 +1,7 @@
 //! What a member listens on when its URLs have a host name.
 
 use super::fixture::Bed;
-use crate::base::url::Urls;
+use crate::base::url::{Url, Urls};
 use crate::config::Key;
 use crate::plan::diff::Requests;
 use crate::topology::DataPolicy;
@@ -68,5 +68,21 @@ fn listeners_on_other_ports_change_nothing() {
             bed.store(3, "ETCD_LISTEN_CLIENT_URLS", &format!("https://10.0.0.3:2379,{other}"));
             assert_eq!(listeners(&bed), [""; 0], "{other} {addresses:?}");
         }
+    }
+}
+
+#[test]
+fn an_older_etcd_gets_no_second_scheme_on_its_client_port() {
+    let both = "http://10.0.0.3:2379,https://10.0.0.3:2379";
+    for (version, is_refused) in
+        [("3.4.24", true), ("3.4.25", false), ("3.5.7", true), ("3.5.8", false), ("3.6.0", false)]
+    {
+        let mut bed = Bed::restart();
+        bed.host(3).readiness.version = version.parse().ok();
+        bed.topology.members[2].host.listen_client_urls =
+            both.split(',').map(Url::observed).collect();
+        assert_eq!(bed.findings().contains("on one port"), is_refused, "{version}");
+        bed.store(3, "ETCD_LISTEN_CLIENT_URLS", both);
+        assert!(!bed.findings().contains("on one port"), "{version}");
     }
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls, canonical_host};
+use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
 use crate::evidence::hosts::{DataState, Listener, Reach, Supervisor, covers, listeners_of};
 use crate::plan::host_names::listens_everywhere;
 use crate::plan::host_settings::{LISTENERS, urls};
-use crate::plan::start_obstacles::{Occasion, Start};
+use crate::plan::start_obstacles::{Occasion, Start, program};
 use crate::topology::MemberSpec;
 
 pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
@@ -53,6 +54,27 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// In older releases, the TLS server of a port may also take its plain gRPC connections (a race in `embed/serve.go`).
+pub(super) fn can_share_client_port(start: &Start<'_>) -> Vec<Finding> {
+    let Some(version) = program::next_version(start) else { return Vec::new() };
+    let fixed = if version.minor < 5 { Version::new(3, 4, 25) } else { Version::new(3, 5, 8) };
+    let is_shared = |listed: &Option<String>| {
+        let all = || listed.iter().flat_map(|urls| urls.split(',')).map(Url::observed);
+        all().any(|url| all().any(|other| other.is_at(&url) && other.scheme() != url.scheme()))
+    };
+    let begins_to_share = start.changes.iter().any(|change| {
+        change.key.as_str() == "ETCD_LISTEN_CLIENT_URLS"
+            && is_shared(&change.to)
+            && !is_shared(&change.from)
+    });
+    // A new member inherits what its peers already run with, and may be a repair.
+    Vec::from_iter((begins_to_share && version < fixed && !start.job.is_new()).then(|| {
+        start
+            .refusal(format!("etcd {version} cannot reliably serve http and https on one port"))
+            .help(format!("upgrade to etcd {fixed} or later first, or use another port for https"))
+    }))
 }
 
 /// A container with a network of its own has none of the host's addresses, and is reached only at the ports that it
