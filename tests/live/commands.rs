@@ -24,7 +24,8 @@ async fn a_cluster_from_its_first_day() {
 
         // An apply with nothing to do clears the note about an unfinished apply.
         let is_told = || desk.run("status -f sandbox/topology.yaml", 0).contains("not finished");
-        desk.run("apply -f sandbox/topology.yaml --restart all --yes --until s1", 0);
+        let part = desk.run("apply -f sandbox/topology.yaml --restart all --yes --until s2", 0);
+        assert!(!part.contains("nothing to do"), "the leadership move is still ahead: {part}");
         assert!(is_told());
         desk.run("apply -f sandbox/topology.yaml --yes", 0);
         assert!(!is_told());

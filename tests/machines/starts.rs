@@ -53,6 +53,19 @@ pub(crate) fn a_rolling_restart_stops_in_time(_: &Layout) {
     add_to_unit("");
     bed::run(1, "systemctl daemon-reload; systemctl restart etcd");
 
+    // The next host loses a file after it was read ahead.
+    add_to_unit(
+        "ExecStartPost=+/bin/sh -c 'touch /run/held; while [ -e /run/held ]; do sleep 0.05; done'",
+    );
+    operator::set_variable("ETCD_SNAPSHOT_COUNT", "12344");
+    let run = Run::start(&format!("apply -f {TOPOLOGY} --yes --sync-settings --step-timeout 30s"));
+    wait_for("the start of h1", || bed::run(1, "ls /run").contains("held").then_some(()));
+    bed::run(2, "mv /etc/etcd/ca.crt /etc/etcd/gone");
+    bed::run(1, "rm /run/held");
+    run.finish().expect(5).mentions(&["E0512", "ca.crt"]);
+    assert_eq!([2, 3].map(process), others);
+    bed::run(2, "mv /etc/etcd/gone /etc/etcd/ca.crt");
+
     // It still serves, over the connections that it opens itself.
     add_to_unit("ExecStartPre=+/bin/sh -c 'ip rule add sport 2380 blackhole'");
     operator::set_variable("ETCD_SNAPSHOT_COUNT", "12345");
