@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::code::OTHER_QUOTA;
 use crate::base::text::Text;
+use crate::base::url::Urls;
+use crate::config::Key;
 use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::{MemberChanges, SettingChange};
+use crate::evidence::hosts::{Drift, MemberChanges, SettingChange};
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::document::Document;
@@ -47,8 +49,39 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
     }
     if rows.is_empty() {
         rows = recorded_settings::rows(plan);
+        rows.extend(other_drift(plan, |step, key| {
+            plan.shown_settings(step).iter().any(|it| it.key == *key)
+        }));
+    } else {
+        rows.extend(other_drift(plan, |step, key| {
+            let own = all.iter().filter(|it| it.member == step.action.member);
+            own.flat_map(|it| &it.changes).any(|it| it.key == *key)
+        }));
     }
     Section::diff(TITLE, rows)
+}
+
+/// Why a member restarts although no diff shows it: its files already have a setting, but its process does not.
+fn other_drift(plan: &Document, is_shown: impl Fn(&Step, &Key) -> bool) -> Vec<Row> {
+    let drift = |step: &Step| {
+        let facts = plan.sites()?.of_member(step.member_id?)?.facts().ok()?;
+        let mut drift = Drift::between(&plan.entry_for(step)?, &Urls::default(), facts);
+        drift.from_file.retain(|key, _| !is_shown(step, key));
+        Some(drift.lines().collect::<Vec<_>>()).filter(|lines| !lines.is_empty())
+    };
+    let mut members = BTreeMap::<_, BTreeSet<_>>::new();
+    for step in plan.steps.iter().filter(|it| it.op().restarts() && it.op().applies_settings()) {
+        if let Some(lines) = drift(step) {
+            members.entry(lines).or_default().insert(code(&step.action.member));
+        }
+    }
+    let mut rows = Vec::new();
+    for (lines, names) in members {
+        let heading = format!("{}: pending restart", Vec::from_iter(names).join(", "));
+        rows.push(Row::new(Sign::Same, [heading]));
+        rows.extend(lines.into_iter().map(|line| Row::new(Sign::Change, [line])));
+    }
+    rows
 }
 
 fn diff<'c>(whose: &str, file: &str, changes: impl Iterator<Item = &'c SettingChange>) -> Vec<Row> {
