@@ -52,7 +52,7 @@ pub(in crate::cli) struct Plan {
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub output: Output,
-    /// Exit with code 2 if the plan contains changes or an unfinished apply left work pending
+    /// Exit with code 2 if there are pending changes, including any left by an unfinished apply
     #[arg(long)]
     pub detailed_exitcode: bool,
     /// Plan from a recording made by `observe` instead of contacting the cluster
