@@ -44,7 +44,7 @@ Terraform's plan and apply for etcd clusters, one safe step at a time.
 <bold,green>Jobs</>    upgrade: set <cyan>cluster.version</>     defragment: <cyan>apply --defragment all</>
         restart: <cyan>apply --restart all</>     restore:    <cyan>recover --backup FILE</>
 
-<bold,green>Change</>  <cyan>plan</>      Show the steps needed for the cluster to match its topology
+<bold,green>Change</>  <cyan>plan</>      Show the steps to make the cluster match the topology file
         <cyan>apply</>     Apply a plan, one step at a time
         <cyan>show</>      Show a saved plan, or list and view previous runs
         <cyan>validate</>  Check topology files without contacting a cluster
@@ -104,7 +104,7 @@ pub(super) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Show the steps needed for the cluster to match its topology
+    /// Show the steps to make the cluster match the topology file
     Plan(Plan),
     /// Apply a plan, one step at a time
     Apply(Apply),
