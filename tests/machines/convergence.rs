@@ -221,6 +221,16 @@ fn drift(layout: &Layout) {
     assert_eq!(running(2, "max-txn-ops").unwrap(), "2001");
     assert!(!layout.settings(2).text.contains("2002"));
 
+    // Only the process of h2 differs, while h3 has a diff. A kubelet would restart h2 by itself.
+    if layout.syntax != Syntax::Manifest {
+        edit_host(layout, 2, "2001", "2003");
+        bed::run(2, "systemctl restart etcd");
+        await_health(2);
+        edit_host(layout, 2, "2003", "2001");
+        edit_host(layout, 3, "2001", "2004");
+        converges("", &["2 to change", "2004", "h2: pending restart", "it runs with `2003`"]);
+    }
+
     // The file does not cover this.
     let unit = if layout.syntax == Syntax::Manifest { "kubelet" } else { "etcd" };
     bed::run(2, &format!("systemctl -q disable {unit}"));

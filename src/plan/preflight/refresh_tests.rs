@@ -10,7 +10,6 @@ use crate::cluster::op::Op;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::Seen;
 use crate::plan::document::Document;
-use crate::report;
 use crate::topology::SettingsPolicy;
 
 /// The file, the record and all hosts have `GOGC=50`.
@@ -161,19 +160,5 @@ fn the_first_restart_is_a_canary_unless_the_plan_only_tunes() {
     bed.store(3, "GOGC", "10");
     for plan in [bed.refreshed(&record), Bed::restart().plan()] {
         assert_eq!(plan.canary().map(|step| step.id), Some(1));
-    }
-}
-
-#[test]
-fn a_restart_that_writes_nothing_shows_what_the_process_lacks() {
-    let (mut bed, record) = settled("m1 m2 m3");
-    bed.store(2, "GOGC", "80");
-    bed.stored(2).get_mut("GOGC").unwrap().value = "50".to_owned();
-    // The second time, another host has a diff.
-    for of_m3 in ["50", "90"] {
-        bed.store(3, "GOGC", of_m3);
-        let shown = format!("{:?}", report::of_plan(&bed.refreshed(&record)));
-        assert!(shown.contains("GOGC: it runs with `80`, and the file says `50`"), "{shown}");
-        assert_eq!(shown.matches("pending restart").count(), 1, "{shown}");
     }
 }
