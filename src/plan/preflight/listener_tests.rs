@@ -78,10 +78,16 @@ fn an_older_etcd_gets_no_second_scheme_on_its_client_port() {
         [("3.4.24", true), ("3.4.25", false), ("3.5.7", true), ("3.5.8", false), ("3.6.0", false)]
     {
         let mut bed = Bed::restart();
+        bed.live.members[2].version = version.parse().ok();
         bed.host(3).readiness.version = version.parse().ok();
         bed.topology.members[2].host.listen_client_urls =
             both.split(',').map(Url::observed).collect();
-        assert_eq!(bed.findings().contains("on one port"), is_refused, "{version}");
+        assert_eq!(
+            bed.findings().contains("on one port"),
+            is_refused,
+            "{version}: {}",
+            bed.findings()
+        );
         bed.store(3, "ETCD_LISTEN_CLIENT_URLS", both);
         assert!(!bed.findings().contains("on one port"), "{version}");
     }
