@@ -32,7 +32,7 @@ fn hosts_that_are_off_join_later(layout: &Layout) {
     });
     status.mentions(&["etcdplan recover"]);
     let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h3 -o lost.json");
-    etcdplan(&recover, 0).mentions(&["h2 does not join", "stop h1"]);
+    etcdplan(&recover, 0).mentions(&["repair each lost host", "stop h1"]);
     name_the_cluster(&etcdplan("apply lost.json --yes --confirm-lost h2 --confirm-lost h3", 0).all);
     assert_eq!(voters(1), [1]);
     run(1, "ls /fast/wal/*.wal /fast/wal.*/*.wal");

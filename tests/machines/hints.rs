@@ -104,7 +104,7 @@ fn take_step(hint: &str, file: &mut String) -> bool {
     true
 }
 
-/// Runs a command, and those that `recover` prints in turn. `answers` are flags in place of the prompts.
+/// Runs a command, and those that `plan` and `recover` print in turn. `answers` are flags in place of the prompts.
 fn paste(command: &str, answers: &str) {
     let line = command.strip_prefix("etcdplan ").unwrap();
     if line.starts_with("apply ") {
@@ -119,5 +119,7 @@ fn paste(command: &str, answers: &str) {
         let lost = line.split(" --lost ").skip(1).filter_map(|rest| rest.split(' ').next());
         let answers: String = lost.flat_map(|name| [" --confirm-lost ", name]).collect();
         paste(output.trim().rsplit(": ").next().unwrap(), &answers);
+    } else if let Some(next) = output.lines().find_map(|it| it.strip_prefix("To apply it: ")) {
+        paste(next, "");
     }
 }
