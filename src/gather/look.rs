@@ -133,6 +133,7 @@ pub(crate) async fn explain_silence(
                 file.members.len()
             ))
             .help("if the file has new `clientURLs`, name a current client URL: `--endpoints`")
+            .help("if the file omits members that are down, write them into the file: etcd may be waiting for a quorum")
             .help("otherwise check `--listen-client-urls`, and the firewalls for the client port");
     }
     why

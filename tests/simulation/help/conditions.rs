@@ -77,6 +77,9 @@ const CONDITIONS: &[Condition] = &[
     (ALWAYS, |_| true),
     (&["if its data is lost", "if it is lost"], |it| !it.members().iter().all(|m| it.has_data(m))),
     (&["if their data is lost", "if a majority is lost"], |it| !it.has_majority_its_data()),
+    (&["if the file omits members that are down"], |it| {
+        it.world().newest().is_some_and(|all| all.voters().count() > it.life.file.members.len())
+    }),
     (&["if a member must be replaced first"], |it| it.needs_a_replacement()),
     (&["` into the file until"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
     (&["after the repair of"], |it| it.hosts_would_start()),
