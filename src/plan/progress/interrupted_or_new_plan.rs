@@ -73,10 +73,11 @@ fn choose(
     if request.reboots() || !intent.reboots.0.is_empty() {
         return instead(fresh);
     }
-    let earlier = find_steps(
-        &recording_then(intent, &now.live),
-        &request_then(intent, &now.live, request, &fresh.topology),
-    );
+    let mut then = recording_then(intent, &now.live);
+    if intent.topology_digest != json::digest(&fresh.topology) {
+        adopt_newer_settings(&mut then, intent, now);
+    }
+    let earlier = find_steps(&then, &request_then(intent, &now.live, request, &fresh.topology));
     let Some(interrupted) = Interrupted::find(earlier, intent, now, replace) else {
         return instead(fresh);
     };
@@ -144,6 +145,22 @@ fn recording_then(intent: &Intent, now: &Observation) -> Recording {
         recording.evidence.data.groups.extend(divergence.groups.clone());
     }
     recording
+}
+
+/// A recovery leaves the intent in place, and may have given other members the settings of an edited file. The hosts show
+/// that, and a plan from the record must agree with them.
+fn adopt_newer_settings(then: &mut Recording, intent: &Intent, now: &Recording) {
+    for member in &mut then.live.members {
+        let has_step = intent.steps.iter().any(|step| member.name.as_ref() == Some(&step.member));
+        if !has_step
+            && !now.evidence.settings.has_unfinished_start(member.id)
+            && let Some(old) = then.evidence.settings.0.get_mut(&member.id)
+            && let Some(new) = now.evidence.settings.0.get(&member.id).filter(|new| *new != old)
+        {
+            old.clone_from(new);
+            member.quota = now.live.member(member.id).and_then(|live| live.quota);
+        }
+    }
 }
 
 /// `--replace` may be left out once the old member is removed.
