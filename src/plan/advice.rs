@@ -142,12 +142,7 @@ impl Advisor<'_> {
                 obstacle.help =
                     vec![Hint::new("add that member to `members` in the file").edits_file().into()];
             }
-            let other_host = host_of(&obstacle.message)
-                .filter(|host| finding.details.iter().filter_map(host_of).any(|it| it != *host));
             for mut remedy in obstacle.hints() {
-                if let Some(host) = other_host {
-                    remedy = remedy.meant_for(host);
-                }
                 // Any other remedy only clears the way for the command.
                 leads_on |= remedy.step == Step::ChangeFlags || remedy.runs(Verb::Recover);
                 if let Step::Run(added @ Command { verb: None, .. }) = &mut remedy.step {
@@ -242,12 +237,6 @@ fn surprises(plan: &Document, command: &Command, offer: &Offer) -> Vec<String> {
     let grave = plan.findings.iter().filter(is_grave);
     let grave = grave.map(|it| format!("with the command below, {}", it.message.as_str()));
     of_file.into_iter().chain(grave).collect()
-}
-
-/// A line about one host begins with its name.
-fn host_of(line: &Text) -> Option<&str> {
-    let (host, rest) = line.as_str().strip_prefix('`')?.split_once('`')?;
-    rest.starts_with(": ").then_some(host)
 }
 
 fn add_once(lines: &mut Vec<Text>, line: impl Into<Text>) {

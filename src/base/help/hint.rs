@@ -112,19 +112,6 @@ impl Hint {
         self
     }
 
-    /// The same for a hint that moves to a finding about other hosts. Manual work then needs the name too.
-    pub(crate) fn meant_for(mut self, host: &str) -> Self {
-        let name = format!("`{host}`");
-        match (&self.step, &self.words) {
-            (Step::OnHost { host: None, .. }, _) => return self.at(name),
-            (Step::Manual, Some(words)) if !words.contains(&name) => {
-                self.words = Some(format!("{words} (host {name})"));
-            }
-            _ => {}
-        }
-        self
-    }
-
     pub(crate) fn next(self) -> Self {
         Self { order: Order::Next, ..self }
     }

@@ -125,6 +125,11 @@ pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
     });
     let findings = kept.filter_map(|(key, own)| {
         let Mistake { problem, remedy } = Mistake::in_value(key, &own.value, readiness.version)?;
+        // `doctor` may quote the refusal of a plan under the problem of another host.
+        let remedy = match start.occasion {
+            Occasion::AsPlanned => format!("{remedy} (host `{}`)", start.host()),
+            _ => remedy,
+        };
         Some(
             start
                 .refusal(problem)
