@@ -36,13 +36,14 @@ use crate::evidence::databases::Databases;
 use crate::evidence::examination::Contact;
 use crate::evidence::features::Features;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
 use crate::plan::Plan;
 use crate::plan::document::Document;
 use crate::topology::Topology;
 
-pub use crate::etcd::keys::Keys;
+pub use crate::etcd::keys::{Keys, WriteError};
 pub use host_operations::{HostOperations, OnCopy};
 use journal::Fact;
 
@@ -114,6 +115,9 @@ pub trait Etcd: Clock + Sized {
 
     /// What the members reported about their databases in the last observation.
     fn databases(&self) -> Databases;
+
+    /// The counters of a member's process in the last observation.
+    fn process_counters(&self, member: MemberId) -> ProcessCounters;
 
     /// The pairs of followers that could not reach each other in the last observation.
     fn broken_links(&self) -> Vec<BrokenLink>;
@@ -228,6 +232,13 @@ pub trait Etcd: Clock + Sized {
 
     /// Deletes a key, on the same condition. The error is etcd's message.
     fn delete_key(&self, key: &str) -> impl Future<Output = Result<(), String>>;
+
+    /// Writes a key's current value again, through the member at this endpoint and no other. It never changes the value.
+    fn rewrite_key_through(
+        &self,
+        endpoint: &Url,
+        key: &str,
+    ) -> impl Future<Output = Result<(), WriteError>>;
 
     /// The writes that wait on this machine for a cluster.
     fn read_deferred(&self, cluster: ClusterId) -> Option<String>;

@@ -63,6 +63,7 @@ use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::databases::Databases;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 
 pub(crate) use alarms::Alarm;
@@ -105,6 +106,8 @@ struct ClientState {
     members: Vec<PbMember>,
     /// What the members reported about their databases in the last observation.
     databases: Databases,
+    /// The counters of their processes in the last observation.
+    process_counters: BTreeMap<MemberId, ProcessCounters>,
     /// The followers that could not reach each other in the last observation.
     broken_links: Vec<BrokenLink>,
     /// Members that we removed, and their endpoints. A removed member panics if it gets a status request

@@ -19,6 +19,7 @@ pub(crate) mod keyspace;
 pub(crate) mod last_change;
 pub(crate) mod links;
 pub(crate) mod peer_certificates;
+pub(crate) mod process;
 pub(crate) mod reboots;
 pub(crate) mod recording;
 pub(crate) mod remains;

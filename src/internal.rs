@@ -41,7 +41,7 @@ pub use crate::apply::run_loop::AfterChores;
 pub use crate::apply::session::aftermath::Aftermath;
 pub use crate::apply::session::{RunEnd, SessionFlags, run_session};
 pub use crate::backend::{
-    Backend, Call, Clock, Etcd, HostOperations, JournalLine, Keys, Lease, OnCopy,
+    Backend, Call, Clock, Etcd, HostOperations, JournalLine, Keys, Lease, OnCopy, WriteError,
 };
 pub use crate::base::exit_code::Exit;
 pub use crate::etcd::lock::LockAttempt;
@@ -64,6 +64,7 @@ pub use crate::evidence::given_settings::GivenSettings;
 pub use crate::evidence::hosts::{
     ApiReadiness, ApiServer, ControlPlane, HostReport, HostSection, Sites,
 };
+pub use crate::evidence::process::{ProcessCounters, ProcessIds};
 pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};

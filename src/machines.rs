@@ -46,6 +46,7 @@ use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{ControlPlane, HostReport, Sites};
+use crate::evidence::process::ProcessIds;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::Secrets;
 use crate::plan::document::Document;
@@ -197,6 +198,17 @@ impl Machines {
             HostDriver::Process(process) => process.check_started(start),
             HostDriver::Manual(_) | HostDriver::Exec(_) => Ok(()),
         }
+    }
+
+    /// The processes that have the data of a job's member open. `None`: the driver cannot see them.
+    pub(crate) async fn process_ids(&self, start: &HostJob) -> Option<ProcessIds> {
+        let script = Script::process_ids(start, self.data_directory(start)?);
+        let output = match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.read_output(&script).await?,
+            HostDriver::Process(_) => local::output(&script).await.ok()?,
+            HostDriver::Manual(_) | HostDriver::Exec(_) => return None,
+        };
+        output.split_whitespace().map(|pid| pid.parse().ok()).collect()
     }
 
     /// `None`: that is unknown, or the member is in a container or a pod, whose restart takes as long as a stall.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use crate::apply::crashes::{ServingProcess, check_at_end};
 use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
 use crate::backend::keys::deferred::{self, Deferred};
@@ -75,7 +76,7 @@ impl Ending {
     /// with `--no-verify`.
     pub async fn after(
         plan: &Document,
-        RunEnd { result, has_acted, found, aftermath }: RunEnd,
+        RunEnd { result, has_acted, found, mut aftermath, mut processes }: RunEnd,
         verifies: bool,
         backend: &impl Backend,
         say: &mut impl FnMut(Text),
@@ -93,9 +94,18 @@ impl Ending {
                 let mut outcome =
                     Outcome::examine(plan, &**backend.etcd(), verifies, interrupts).await;
                 outcome.check_alarms(plan, &found);
-                if let Some(
-                    Shortfall::DifferentData | Shortfall::OtherVersion | Shortfall::OtherClientUrls,
-                ) = outcome.shortfall
+                // Comparing the data can take minutes, so this comes after it.
+                let survived =
+                    Box::pin(check_at_end(&mut processes, plan, backend, &mut aftermath)).await;
+                let is_incomplete = matches!(
+                    outcome.shortfall,
+                    Some(
+                        Shortfall::DifferentData
+                            | Shortfall::OtherVersion
+                            | Shortfall::OtherClientUrls
+                    )
+                );
+                if (is_incomplete || survived.is_err())
                     && let Err(why) = Box::pin(record_shortfall(plan, backend.etcd())).await
                 {
                     say(format!(
@@ -104,10 +114,14 @@ impl Ending {
                     )
                     .into());
                 }
-                Ok(outcome)
+                match survived {
+                    Ok(()) => Ok(outcome),
+                    Err(crash) => Err([vec![crash], outcome.findings].concat()),
+                }
             }
             Err(findings) => Err(findings),
         };
+        aftermath.warnings.extend(processes.values().filter_map(ServingProcess::unchecked));
         Self { result, has_acted, aftermath }
     }
 
@@ -374,7 +388,7 @@ async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), 
         &plan.base,
         ApplyState::Finished(Some(outline(plan))),
         &settings,
-        plan.last_change(earlier.as_ref(), true),
+        plan.last_change(earlier.as_ref(), &BTreeSet::new(), true),
     )
     .await
     .map(drop)

@@ -8,6 +8,7 @@
 //! *refusal* ends the run once it has lasted longer than an election. An *error* ends it at once.
 
 mod failed_join;
+mod failed_member;
 mod how_long_to_wait;
 mod recoverable_failures;
 
@@ -29,12 +30,13 @@ use crate::plan::{Step, assumed_health};
 use crate::safety::{NamedEvidence, alarm_is_back, judge};
 
 use failed_join::FailedJoin;
+pub(crate) use failed_member::FailedMember;
 pub(crate) use how_long_to_wait::out_of_time;
 use recoverable_failures::Failure;
 
 /// Longer than an election takes. During one, a healthy member may look dead, leadership may move back, and
 /// raft may drop a change that etcd has accepted.
-const USUAL_ELECTION: Duration = Duration::from_secs(3);
+pub(super) const USUAL_ELECTION: Duration = Duration::from_secs(3);
 
 /// The interval between the two observations that must both find a learner in sync.
 const TWO_LOOKS: Duration = Duration::from_millis(100);
@@ -50,6 +52,8 @@ pub struct Observed {
     pub unfinished_upkeep: Option<usize>,
     /// Why the member that was last started will never serve, if the observation shows that.
     pub failed_start: Option<Finding>,
+    /// The member that has crashed since it got the change, if there is one.
+    pub failed_member: Option<FailedMember>,
     /// Whether all peers had connected to the member that the current step has started, just before the observation.
     pub peers_have_connected: bool,
 }
@@ -133,6 +137,9 @@ impl<'p> Run<'p> {
             self.turn.answer = Some(Err(why.clone()));
         }
         if let Some(next) = self.remove_learner(look, elapsed) {
+            return next;
+        }
+        if let Some(next) = self.stop_for_failed_member(observed) {
             return next;
         }
         self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
@@ -240,6 +247,7 @@ impl<'p> Run<'p> {
         let in_model =
             stale::cluster_id_and_members::position_from(&self.plan, self.done(), cluster)?;
         let step = observed.unfinished_upkeep.map_or(in_model, |upkeep| upkeep.min(in_model));
+        self.check_is_not_a_repeat(step, cluster)?;
         if self.step != Some(step) {
             if !observed.peers_have_connected {
                 self.check_connections(cluster)?;
@@ -322,9 +330,7 @@ impl<'p> Run<'p> {
     /// Ctrl-C and `--until` end the run between two steps. A second Ctrl-C also ends it while a step is waiting.
     fn request_to_stop(&self, interrupts: u32) -> Option<Finding> {
         if interrupts >= 2 || (interrupts == 1 && self.turn.sent.is_none()) {
-            return Some(
-                Finding::error(code::INTERRUPTED, "interrupted").help("run it again to continue"),
-            );
+            return Some(interrupted());
         }
         let until = self.options.until.filter(|until| *until <= self.done())?;
         let message = format!("stopped after step {until}, as requested");
@@ -348,6 +354,11 @@ impl<'p> Run<'p> {
         }
         self.turn.lasted
     }
+}
+
+/// The error of a run that Ctrl-C has ended.
+pub(super) fn interrupted() -> Finding {
+    Finding::error(code::INTERRUPTED, "interrupted").help("run it again to continue")
 }
 
 /// Whether an action that was accepted is sent again if its effect does not show. Raft may drop a change that etcd
@@ -385,6 +396,7 @@ impl From<Look> for Observed {
             seen: Recording::default(),
             unfinished_upkeep: None,
             failed_start: None,
+            failed_member: None,
             peers_have_connected: false,
         }
     }

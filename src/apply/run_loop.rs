@@ -20,6 +20,8 @@ pub enum AfterChores {
     Ready,
     /// Something was done or time has passed, so the action must be judged again.
     ObserveAgain,
+    /// The same, but the time was spent watching a canary, and counts towards no timeout.
+    Watched,
 }
 
 /// The cluster, its hosts, the operator and the clock.
@@ -29,6 +31,11 @@ pub trait Environment {
 
     /// Does the next thing that is due before an action, if there is one.
     fn get_ready(&mut self, action: &Action) -> impl Future<Output = Result<AfterChores, Finding>>;
+
+    /// Does the next thing that is due before the run may report success, if there is one.
+    fn get_ready_to_end(&mut self) -> impl Future<Output = Result<AfterChores, Finding>> {
+        async { Ok(AfterChores::Ready) }
+    }
 
     /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet*
     /// the action may still take effect; after any other error it will not, even if retried.
@@ -52,24 +59,37 @@ pub async fn run_plan(
 ) -> Result<(), Vec<Finding>> {
     let mut run = Run::new(Cow::Borrowed(plan), options);
     let (mut before, mut outdated) = (world.now(), 0);
+    let mut has_watched = false;
     loop {
         let observed = world.observe().await;
         let now = world.now();
-        let mut next = run.next(&observed, now.saturating_sub(before));
+        let elapsed = if has_watched { Duration::ZERO } else { now.saturating_sub(before) };
+        let mut next = run.next(&observed, elapsed);
         before = now;
         let standing = observed.look.cluster.as_ref().ok().map(ClusterModel::standing);
         world.note(Event::Look(run.done(), standing))?;
-        if let Next::Act(action) = &next {
-            match world.get_ready(action).await {
-                Ok(AfterChores::Ready) => {}
-                Ok(AfterChores::ObserveAgain) => {
-                    run.pass_between_steps(world.now().saturating_sub(before));
-                    before = world.now();
-                    continue;
-                }
-                Err(stop) => next = Next::End(Err(stop.into())),
+
+        let has_quorum = standing.is_some_and(|standing| standing.has_quorum());
+        let chores = match &next {
+            Next::Act(action) => world.get_ready(action).await,
+            Next::End(Ok(_)) => world.get_ready_to_end().await,
+            Next::End(Err(why)) if has_quorum && is_stop_by_until(why) => {
+                world.get_ready_to_end().await
             }
+            Next::End(Err(_)) | Next::Wait(..) => Ok(AfterChores::Ready),
+        };
+        has_watched = chores == Ok(AfterChores::Watched);
+        match chores {
+            Ok(AfterChores::Ready) => {}
+            Ok(AfterChores::Watched) => continue,
+            Ok(AfterChores::ObserveAgain) => {
+                run.pass_between_steps(world.now().saturating_sub(before));
+                before = world.now();
+                continue;
+            }
+            Err(stop) => next = Next::End(Err([vec![stop], run.failures()].concat())),
         }
+
         if outdated >= MOST_OUTDATED && matches!(next, Next::Act(_)) {
             let message = "observing the cluster takes so long that the result is out of date";
             next = Next::End(Err(Finding::error(code::LOST_LOCK, message).into()));
@@ -100,4 +120,9 @@ pub async fn run_plan(
             }
         }
     }
+}
+
+/// Whether `--until` ends the run, which counts as a success.
+fn is_stop_by_until(why: &[Finding]) -> bool {
+    why.iter().any(|finding| finding.code == code::STOPPED_AS_ASKED)
 }

@@ -3,6 +3,8 @@
 
 pub(crate) mod aftermath;
 mod api_servers;
+mod canaries;
+mod changed_members;
 mod chores;
 pub(super) mod deadline;
 mod downgrade_conversions;
@@ -20,22 +22,24 @@ mod settings;
 mod stalled_learner;
 mod upkeep;
 mod when_to_lock;
+mod write_check;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::apply::before_first_step::DisksAtStart;
+use crate::apply::crashes::ServingProcess;
 use crate::apply::operator::Operator;
 use crate::apply::run::Observed;
 use crate::apply::run_loop::{AfterChores, Environment, run_plan};
 use crate::apply::{Event, Look, RunOptions};
 use crate::backend::journal::Fact;
 use crate::backend::{Backend, Call, Clock as _, Etcd as _, HostOperations as _, JournalLine};
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
 use crate::cluster::action::{Action, MemberCall};
-use crate::cluster::member::{ClusterId, Name};
+use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::model::{self};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::op::{Channel, Op};
@@ -45,7 +49,7 @@ use crate::plan::preparation::Prepared;
 use crate::plan::progress::Progress;
 
 use aftermath::Aftermath;
-use chores::{Chore, ChoreState};
+use chores::{Chore, ChoreState, RunPhase};
 use deadline::{Deadline, RunLimits};
 use failed_start::LastStarted;
 use last_apply_record::{Record, RecordState};
@@ -75,6 +79,8 @@ pub struct RunEnd {
     pub found: BTreeSet<Disturbance>,
     /// What it has left behind.
     pub aftermath: Aftermath,
+    /// The processes that must still be running at the final check.
+    pub(super) processes: BTreeMap<MemberId, ServingProcess>,
 }
 
 /// Performs a plan, or the rest of it.
@@ -121,7 +127,9 @@ pub async fn run_session<B: Backend>(
     if flags.disks.has_no_alarm {
         found.remove(&Disturbance::NoSpace);
     }
-    RunEnd { result, found, has_acted: session.history.has_acted, aftermath }
+    let tracked = session.chores.changed.tracked.into_iter();
+    let processes = tracked.map(|(id, member)| (id, member.process)).collect();
+    RunEnd { result, found, has_acted: session.history.has_acted, aftermath, processes }
 }
 
 /// The environment of a run on a backend.
@@ -165,6 +173,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         let peers_have_connected = Box::pin(self.peers_have_connected()).await;
         let mut since = self.now();
         let cluster = Box::pin(self.see_past_reboots()).await;
+        Box::pin(self.check_changed_members(since, cluster.is_ok())).await;
         if cluster.is_ok() {
             self.refresh_evidence().await;
         }
@@ -181,22 +190,34 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         }
         let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
         let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
-        Observed { look, seen, unfinished_upkeep, failed_start, peers_have_connected }
+        let failed_member = self.chores.changed.failed.clone();
+        self.count_watch_time();
+        Observed {
+            look,
+            seen,
+            unfinished_upkeep,
+            failed_start,
+            failed_member,
+            peers_have_connected,
+        }
     }
 
     async fn get_ready(&mut self, action: &Action) -> Result<AfterChores, Finding> {
-        while let Some(chore) = chores::next(&self.progress, &self.chores, Some(action)) {
-            if Box::pin(self.do_chore(chore)).await? == AfterChores::ObserveAgain {
-                return Ok(AfterChores::ObserveAgain);
-            }
+        self.do_chores(RunPhase::BeforeAction(action)).await
+    }
+
+    async fn get_ready_to_end(&mut self) -> Result<AfterChores, Finding> {
+        if self.chores.changed.tracked.is_empty() {
+            return Ok(AfterChores::Ready);
         }
-        Ok(AfterChores::Ready)
+        self.do_chores(RunPhase::BeforeSuccess).await
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.chores.evidence.forget_start();
         self.stop_watching_start();
         self.begin_start(action)?;
+        self.expect_effect_on_process(action);
         self.record_intent().await?;
         Box::pin(self.confirm_lock()).await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
@@ -258,11 +279,18 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
     }
 }
 
-impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
     async fn run(&mut self, options: RunOptions) -> Result<(), Vec<Finding>> {
         self.backend.write_journal(JournalLine::Begin(&self.etcd.holder(), self.plan))?;
         self.read_outage().await?;
         let mut end = run_plan(self.plan, options, self).await;
+        // The run may have gone on to finish a move, and have failed there too.
+        if let (Err(findings), Some(failed)) = (&mut end, &self.chores.changed.failed)
+            && !findings.contains(&failed.why)
+        {
+            findings.retain(|finding| finding.code != code::STOPPED_AS_ASKED);
+            findings.push(failed.why.clone());
+        }
         let mut failure = end.as_mut().err().and_then(|findings| findings.first_mut());
         if let Some(failure) = &mut failure {
             Box::pin(self.add_state_of_host(failure)).await;
@@ -273,6 +301,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
         if let Err(failed) = Box::pin(self.end_api_servers(end.is_ok())).await {
             end = Err(end.err().into_iter().flatten().chain([failed]).collect());
+        }
+        if end.is_ok() && self.plan.is_recovery() && self.history.has_acted {
+            end = Box::pin(self.check_writes_after_recovery()).await.map_err(Vec::from);
         }
         // An upgrade that began before the leader has ended the downgrade would leave it enabled.
         if end.is_ok()
@@ -288,11 +319,30 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         end
     }
 
+    fn next_chore(&self, phase: RunPhase<'_>) -> Option<Chore<'p>> {
+        chores::next(&self.progress, &self.chores, self.history.steps_done, phase)
+    }
+
+    /// Does chores until one of them outdates the last observation, or none is left.
+    async fn do_chores(&mut self, phase: RunPhase<'_>) -> Result<AfterChores, Finding> {
+        while let Some(chore) = self.next_chore(phase) {
+            let after = Box::pin(self.do_chore(chore)).await?;
+            if after != AfterChores::Ready {
+                return Ok(after);
+            }
+        }
+        self.chores.watch_timer = <_>::default();
+        Ok(AfterChores::Ready)
+    }
+
     /// Does a chore, and returns whether the last observation still counts.
     async fn do_chore(&mut self, chore: Chore<'_>) -> Result<AfterChores, Finding> {
         match chore {
             Chore::ForgetInstall { host } => self.forget_install(&host).await,
             Chore::ForgetRemoved(member) => self.record_in_service(member).await,
+            Chore::Track(member) => self.track(&member).await,
+            Chore::CheckWrites(member, state) => self.check_writes(&member, state).await?,
+            Chore::Watch(watch) => return self.watch(watch).await.map(|()| AfterChores::Watched),
             Chore::ReturnToService(member) => self.return_to_service(&member).await?,
             Chore::Pause(action) => return self.pause(action).await,
             Chore::StartApiServer(paused) => self.start_api_server(paused).await?,
@@ -314,11 +364,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 
     fn has_last_chore(&self) -> bool {
-        chores::next(&self.progress, &self.chores, None).is_some()
+        self.next_chore(RunPhase::Ended).is_some()
     }
 
     async fn do_last_chores(&mut self) -> Result<(), Finding> {
-        while let Some(chore) = chores::next(&self.progress, &self.chores, None) {
+        while let Some(chore) = self.next_chore(RunPhase::Ended) {
             Box::pin(self.do_chore(chore)).await?;
         }
         Ok(())

@@ -11,6 +11,7 @@ use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts;
+use crate::evidence::process::ProcessIds;
 use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::machines::{CopyProgress, Script};
@@ -97,6 +98,9 @@ pub trait HostOperations {
 
     /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process.
     fn check_started(&self, start: &Job) -> impl Future<Output = Result<(), Finding>>;
+
+    /// The processes that have the data of a job's member open. `None`: the driver cannot see them.
+    fn process_ids(&self, start: &Job) -> impl Future<Output = Option<ProcessIds>>;
 
     /// Whether the learner that a job has started has installed a snapshot. `None`: that is unknown, or its supervisor
     /// cannot restart it quickly.

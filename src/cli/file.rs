@@ -64,6 +64,7 @@ impl Wanted {
             removes_failed_joins: self.extra_policy.removes_failed_joins,
             syncs_settings: self.extra_policy.syncs_settings,
             allows_restart_outage: self.extra_policy.allows_restart_outage,
+            min_healthy_time: self.extra_policy.min_healthy_time,
             refreshes: self.extra_policy.refreshes,
             hooks: self.hooks.clone(),
             reboot_program: self.extra_policy.reboot_program.clone(),

@@ -62,12 +62,16 @@ pub(super) struct ProgressView {
     promotions: Vec<usize>,
     /// The cluster's standing at the last observation. `None`: that observation failed.
     standing: Option<Standing>,
+    /// The findings that the run has ended with. After a complete run, they are follow-up work for the operator.
+    pub(super) final_findings: Vec<Finding>,
     /// `--pause`
     pub(super) pauses: bool,
     /// When the current step began.
     began: Option<Instant>,
     /// What the last action should bring about, as in `infra3 to start`, and since when the run waits for that.
     expected: Option<(String, Option<Instant>)>,
+    /// When the watch of a canary began, until the next action.
+    watch_began: Option<Instant>,
     /// When the reason for waiting was last logged.
     logged: Option<Instant>,
 }
@@ -86,9 +90,11 @@ impl ProgressView {
             leader_moves: moves.map(|step| step.id).collect(),
             promotions: promotions.map(|step| step.id).collect(),
             standing: None,
+            final_findings: Vec::new(),
             pauses: false,
             began: None,
             logged: None,
+            watch_began: None,
             expected: None,
         }
     }
@@ -117,6 +123,16 @@ impl Operator for ProgressView {
         match event {
             Event::Look(..) | Event::Answer(_) => {}
             Event::Act(action) => self.catch_up(moves_leader(action)),
+            // A watch comes between two steps, and its time belongs to neither.
+            Event::Wait([countdown]) if countdown.code == code::UNSTABLE => {
+                let since = *self.watch_began.get_or_insert_with(Instant::now);
+                activity::set(Some(Activity {
+                    title: bare(&countdown.message),
+                    reason: None,
+                    since,
+                }));
+                return;
+            }
             // Output, or the end of the run, may precede a move of leadership that has not begun.
             Event::Output(_) | Event::End([_, ..]) => {
                 self.catch_up(true);
@@ -132,6 +148,7 @@ impl Operator for ProgressView {
                 (self.seen, self.standing) = (done, standing);
             }
             Event::Act(action) => {
+                self.watch_began = None;
                 self.expected = expected_effect(action).map(|effect| (effect, None));
                 let awaited = match (&self.expected, action.host_task()) {
                     (Some((effect, _)), _) => effect,
@@ -146,16 +163,11 @@ impl Operator for ProgressView {
             }
             Event::Script(script) => self.hand_over(script),
             Event::Output(line) => self.console.note(format!("    {}", line.as_str())),
-            // All steps are done, so the run succeeded. These findings are follow-up work for the operator.
-            Event::End(findings)
-                if self.done == self.steps.len()
-                    && findings.iter().all(|finding| finding.code != code::NOT_DESTROYED) =>
-            {
-                let as_warning = |finding: &Finding| finding.clone().into_warning();
-                self.console.report(&findings.iter().map(as_warning).collect::<Vec<_>>());
+            Event::End(findings) => {
+                // A run that removes a learner again has undone some steps.
+                self.done = self.done.min(self.seen);
+                self.final_findings = findings.to_vec();
             }
-            // A run that removes a learner again has undone some steps.
-            Event::End(_) => self.done = self.done.min(self.seen),
             Event::Wait([]) | Event::Answer(_) => {}
         }
     }

@@ -85,6 +85,7 @@ impl From<PlanOptions> for Request {
             removes_failed_joins: false,
             syncs_settings: false,
             allows_restart_outage: false,
+            min_healthy_time: None,
             refreshes: false,
             access: SshAccess::default(),
             hooks: Hooks::default(),

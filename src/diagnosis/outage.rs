@@ -2,6 +2,7 @@
 //! verdict as the hosts.
 
 mod callers;
+mod crash;
 mod fault;
 mod last_words;
 mod log_patterns;
@@ -26,6 +27,7 @@ use crate::plan::request::Request;
 use crate::plan::start_obstacles::Cause;
 use crate::topology::{MemberSpec, Topology};
 
+pub(crate) use crash::describe_crash;
 pub(crate) use fault::Fault;
 pub(crate) use main_cause::MemberOnHost;
 use place::Place;

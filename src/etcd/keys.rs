@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use etcd_client::{Client, GetOptions, Txn, TxnOp};
+use etcd_client::{Client, Compare, CompareOp, Error, GetOptions, Txn, TxnOp};
+use tonic::Code;
 
-use super::lock::LOCK_IS_LOST;
-use super::{Cluster, error_message, timeouts};
+use super::lock::{LOCK_IS_LOST, is_alarm};
+use super::{Cluster, error_message, is_auth_error, timeouts};
+use crate::base::url::Url;
 
 /// Which keys are read.
 #[derive(Clone, Copy, Debug)]
@@ -14,6 +16,17 @@ pub enum Keys<'a> {
     One(&'a str),
     /// All keys that begin with this text.
     Below(&'a str),
+}
+
+/// Why a write through one member failed, with etcd's message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WriteError {
+    /// The member refuses this request, and would do so again.
+    Rejected(String),
+    /// No member would accept it, as during an alarm or without permission.
+    Impossible(String),
+    /// A retry may succeed.
+    Transient(String),
 }
 
 impl Cluster {
@@ -49,6 +62,42 @@ impl Cluster {
         }
         let delete = async |mut client: Client| client.delete(key, None).await;
         self.ask_any(timeouts::KEY, delete).await.map(drop).map_err(|error| error_message(&error))
+    }
+
+    /// Writes a key's current value again, through the member at this endpoint and no other.
+    ///
+    /// The transaction has no effect if the key is missing or has just changed, but it still passes the member's limits
+    /// and goes through raft. So it needs no lock, and cannot overwrite another run's value.
+    pub(crate) async fn rewrite_key_through(
+        &self,
+        endpoint: &Url,
+        key: &str,
+    ) -> Result<(), WriteError> {
+        let rewrite = async |mut client: Client| {
+            let found = client.get(key, None).await?;
+            let (condition, value) = match found.kvs().first() {
+                Some(pair) => (
+                    Compare::mod_revision(key, CompareOp::Equal, pair.mod_revision()),
+                    pair.value(),
+                ),
+                None => (Compare::mod_revision(key, CompareOp::Less, 0), &[][..]),
+            };
+            client.txn(Txn::new().when([condition]).and_then([TxnOp::put(key, value, None)])).await
+        };
+        let Err(error) = self.ask(endpoint, 2 * timeouts::KEY, rewrite).await else {
+            return Ok(());
+        };
+
+        let message = error_message(&error);
+        let is_invalid =
+            matches!(&error, Error::GRpcStatus(status) if status.code() == Code::InvalidArgument);
+        Err(if is_alarm(&message) || self.is_denied(endpoint, &message) {
+            WriteError::Impossible(message)
+        } else if is_invalid && !is_auth_error(&message) && !message.contains("auth store") {
+            WriteError::Rejected(message)
+        } else {
+            WriteError::Transient(message)
+        })
     }
 
     /// etcd checks the lock and changes the key at once, so no pause of this process can come between the two.

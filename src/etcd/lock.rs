@@ -338,6 +338,6 @@ pub(crate) fn key_unavailable(message: String) -> Finding {
 }
 
 /// Whether etcd refuses a write because of NOSPACE or CORRUPT.
-fn is_alarm(message: &str) -> bool {
+pub(super) fn is_alarm(message: &str) -> bool {
     message.contains("space exceeded") || message.contains("corrupt cluster")
 }

@@ -16,9 +16,10 @@ use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::cluster::member::MemberId;
 use crate::evidence::histogram::Histogram;
+use crate::evidence::process::ProcessCounters;
 
 /// The prefixes of the series that are kept. The page has about 2,000 other lines.
-const WANTED: [&str; 18] = [
+const WANTED: [&str; 20] = [
     "etcd_cluster_version",
     "etcd_debugging_mvcc_compact_revision",
     "etcd_debugging_mvcc_current_revision",
@@ -36,7 +37,9 @@ const WANTED: [&str; 18] = [
     ROUND_TRIP,
     "etcd_network_snapshot_",
     "etcd_server_",
+    CPU_TIME,
     "process_start_time_seconds",
+    SCRAPES,
 ];
 
 /// The prefixes of the series that only `doctor` needs.
@@ -60,6 +63,8 @@ const BACKUP_CALLS: &str = "grpc_method=\"Snapshot\"";
 
 pub(super) const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 pub(super) const BACKEND_COMMIT: &str = "etcd_disk_backend_commit_duration_seconds";
+const CPU_TIME: &str = "process_cpu_seconds_total";
+const SCRAPES: &str = "promhttp_metric_handler_requests_total{code=\"200\"}";
 const RECEIVED_BYTES: &str = "etcd_network_peer_received_bytes_total";
 pub(super) const ROUND_TRIP: &str = "etcd_network_peer_round_trip_time_seconds";
 
@@ -169,6 +174,10 @@ impl Metrics {
         let seconds = *self.0.get("process_start_time_seconds")?;
         let since = Duration::try_from_secs_f64((seconds * 100.0).round()).ok()?;
         Some(since.as_secs() * 10)
+    }
+
+    pub(super) fn process_counters(&self) -> ProcessCounters {
+        ProcessCounters { cpu_time: self.duration(CPU_TIME), scrapes: self.number(SCRAPES) }
     }
 
     /// How large the database may become; `None`: it has no limit.

@@ -21,6 +21,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::databases::{Database, Databases};
 use crate::evidence::debug_log;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::process::ProcessCounters;
 
 impl Cluster {
     /// Observes the whole cluster once, without writing to it.
@@ -68,6 +69,11 @@ impl Cluster {
     /// The pairs of followers that could not reach each other in the last observation.
     pub(crate) fn broken_links(&self) -> Vec<BrokenLink> {
         self.state().broken_links.clone()
+    }
+
+    /// The counters of a member's process in the last observation.
+    pub(crate) fn process_counters(&self, member: MemberId) -> ProcessCounters {
+        self.state().process_counters.get(&member).copied().unwrap_or_default()
     }
 
     /// Begins to poll the ports of the lost members, so that their timeouts are in when an observation needs them.
@@ -157,6 +163,7 @@ impl Cluster {
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();
             members.sort_by_key(|member| (!seen.leads(member), member.health != Health::Healthy));
+            state.process_counters = process_counters(answers, seen);
             state.members = seen.members.iter().map(listed).collect();
             state.endpoints = members.into_iter().flat_map(endpoints).collect();
             // If the cluster still lists a member, then its unanswered removal did not take effect.
@@ -223,6 +230,14 @@ fn databases(answers: &Answers, seen: &Observation) -> Databases {
         Some((member.id, database))
     };
     Databases(seen.members.iter().filter_map(database).collect())
+}
+
+fn process_counters(answers: &Answers, seen: &Observation) -> BTreeMap<MemberId, ProcessCounters> {
+    let counters = |member: &LiveMember| {
+        let answer = answers.clients.get(member.endpoint.as_ref()?)?.as_ref().ok()?;
+        Some((member.id, answer.metrics.as_ref()?.process_counters()))
+    };
+    seen.members.iter().filter_map(counters).collect()
 }
 
 /// Where to query a member next time: the URL where it answered, or else all its advertised URLs.

@@ -92,6 +92,13 @@ impl Intent {
         restarts.map(|step| step.member.clone()).collect()
     }
 
+    /// Whether the apply has restarted this member, or has asked for that.
+    pub(crate) fn has_restarted(&self, member: MemberId) -> bool {
+        self.restarted.done.contains_key(&member)
+            || self.restarted.asked.contains_key(&member)
+            || self.reboots.has_begun(member)
+    }
+
     /// The begun changes of which `rest` is only the remainder.
     pub(crate) fn continued_by(&self, rest: &Scope) -> impl Iterator<Item = &Scope> {
         self.scopes.iter().filter(move |begun| {

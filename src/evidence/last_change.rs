@@ -1,6 +1,6 @@
 //! What a cluster remembers of the last change of its topology, whoever has applied it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,9 @@ pub struct LastChange {
     pub finished: bool,
     /// The members that were down before the first attempt at that topology.
     pub down_before: BTreeSet<MemberId>,
+    /// The members that were started since the previous change finished, each with the digest of the topology that it got.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub started: BTreeMap<MemberId, String>,
 }
 
 impl LastChange {

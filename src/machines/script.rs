@@ -80,6 +80,12 @@ impl Script {
         Self::assemble(&recipe, job, &Host { data_dir: Some(data_dir), ..Host::default() })
     }
 
+    /// Prints the id of each process that has the member's data open.
+    pub(super) fn process_ids(job: &Job, data_dir: String) -> Self {
+        let recipe = Recipe { verb: "inspect", main: "processes", parts: vec![Part::MemberData] };
+        Self::assemble(&recipe, job, &Host { data_dir: Some(data_dir), ..Host::default() })
+    }
+
     /// Sets the script without secrets. The journal records it instead of this one, and the outline comes from it.
     pub(super) fn recorded_as(self, withheld: Self) -> Self {
         Self { withheld: Some(withheld.text), outline: withheld.outline, ..self }

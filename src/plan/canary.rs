@@ -1,40 +1,120 @@
-//! Which restart is watched for a while, even if its peers connect at once.
+//! Which members of a plan are canaries, and which actions wait for them. `apply/session/canaries.rs` does the waiting.
 //!
-//! A new binary, unit or setting may crash etcd only when the first clients arrive. Within those seconds, a rolling restart
-//! would pass it on to a majority.
+//! A new binary or setting may crash etcd seconds after it first serves. Without a wait, a rolling change would reach a
+//! majority in that time.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::base::version::Version;
+use crate::cluster::member::Health;
+use crate::cluster::op::Op;
+use crate::config::Key;
+use crate::evidence::given_settings::settings_of;
 use crate::plan::Step;
 use crate::plan::document::Document;
+use crate::plan::purpose::Purpose;
 
-/// Limits and intervals, which etcd validates before it serves.
-const TUNING: [&str; 10] = [
-    "ETCD_AUTO_COMPACTION_MODE",
-    "ETCD_AUTO_COMPACTION_RETENTION",
-    "ETCD_ELECTION_TIMEOUT",
-    "ETCD_HEARTBEAT_INTERVAL",
-    "ETCD_MAX_REQUEST_BYTES",
-    "ETCD_MAX_SNAPSHOTS",
-    "ETCD_MAX_TXN_OPS",
-    "ETCD_MAX_WALS",
-    "ETCD_QUOTA_BACKEND_BYTES",
-    "ETCD_SNAPSHOT_COUNT",
-];
+/// The default of `policy.minHealthyTime`, as in Nomad.
+const DEFAULT_MIN_HEALTHY_TIME: Duration = Duration::from_secs(10);
+
+/// One thing that is new for a member after its start.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum StartChange {
+    /// It runs on a host or data directory that it has not used before.
+    Location,
+    /// It restarts in place, and picks up whatever has changed on its host.
+    Restart,
+    Version(Version),
+    PeerUrls,
+    ClientUrls,
+    Setting(Key, String),
+}
 
 impl Document {
-    /// The first step that starts an existing member, unless all such steps only tune etcd.
-    pub(crate) fn canary(&self) -> Option<&Step> {
-        let mut starts =
-            self.steps.iter().filter(|step| step.op().starts() && step.member_id.is_some());
-        starts.clone().next().filter(|_| !starts.all(|start| self.only_tunes(start)))
+    /// How long a canary must stay healthy.
+    pub(crate) fn min_healthy_time(&self) -> Duration {
+        self.min_healthy_time.map_or(DEFAULT_MIN_HEALTHY_TIME, |span| span.0)
     }
 
-    /// A restart that writes no setting applies some change that the plan does not know.
-    fn only_tunes(&self, start: &Step) -> bool {
-        let running = start.member_id.and_then(|id| self.base.member(id)?.version);
-        let written =
-            self.settings().into_iter().flatten().find(|it| it.member == start.action.member);
-        start.op().started_version(None).is_none_or(|next| Some(next) == running)
-            && written
-                .is_some_and(|it| it.changes.iter().all(|it| TUNING.contains(&it.key.as_str())))
+    /// The start of the first member to get each distinct change. Empty if the plan does not wait for canaries.
+    pub(crate) fn canaries(&self) -> Vec<&Step> {
+        let rolling: Vec<_> = self.rolling_starts().collect();
+        if rolling.len() < 2 && !rolling.iter().any(|step| step.op().restarts()) {
+            return Vec::new();
+        }
+
+        let mut canaries = Vec::new();
+        let mut tried = Vec::<BTreeSet<StartChange>>::new();
+        for start in self.steps.iter().filter(|step| step.op().starts()) {
+            let changes = self.changes_by(start);
+            if !tried.iter().any(|earlier| earlier.is_superset(&changes)) {
+                tried.push(changes);
+                canaries.push(start);
+            }
+        }
+        canaries
+    }
+
+    /// The starts that may wait for a canary. Bootstraps, recoveries and repairs have none.
+    pub(crate) fn rolling_starts(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().filter(|step| {
+            self.purpose() == Purpose::Change && step.op().starts() && !self.is_repair(step)
+        })
+    }
+
+    /// Whether a step is for a member that was not healthy when the plan was made, or for its replacement.
+    pub(crate) fn is_repair(&self, step: &Step) -> bool {
+        if let Some(member) = step.member_id.and_then(|id| self.base.member(id)) {
+            return !matches!(member.health, Health::Healthy | Health::Unstarted | Health::Behind);
+        }
+
+        // A replacement may have a new name, so the first joins count as the repairs.
+        let failed_members = self.steps.iter().filter(|other| {
+            let removed = other.member_id.and_then(|id| self.base.member(id));
+            other.op() == Op::Remove && removed.is_some_and(|old| old.health != Health::Healthy)
+        });
+        let joins = self.steps.iter().filter(|other| matches!(other.op(), Op::AddLearner { .. }));
+        joins.take(failed_members.count()).any(|join| join.action.member == step.action.member)
+    }
+
+    fn changes_by(&self, start: &Step) -> BTreeSet<StartChange> {
+        let mut changes = BTreeSet::new();
+        let Some(entry) = self.topology.member(&start.action.member) else { return changes };
+
+        let before = start.member_id.and_then(|id| self.base.member(id));
+        let moves = self.steps_of(&entry.name).any(|step| matches!(step.op(), Op::MoveData { .. }));
+        match before {
+            Some(before) if !moves && before.health != Health::Unstarted => {
+                changes.insert(StartChange::Restart);
+                if before.peer_urls != entry.peer_urls {
+                    changes.insert(StartChange::PeerUrls);
+                }
+                if before.client_urls != entry.client_urls {
+                    changes.insert(StartChange::ClientUrls);
+                }
+            }
+            _ => _ = changes.insert(StartChange::Location),
+        }
+
+        if let Some(version) = self.topology.cluster.version
+            && before.and_then(|before| before.version) != Some(version)
+        {
+            changes.insert(StartChange::Version(version));
+        }
+
+        // Without a record, any setting of the file may be new.
+        let settings = if self.settings_base().is_none() && start.op().applies_settings() {
+            settings_of(entry)
+        } else {
+            self.changed_settings(start).into_iter().map(|change| (change.key, change.to)).collect()
+        };
+        for (key, value) in settings {
+            // Listeners and certificate paths differ between members, although the change is the same.
+            let value =
+                value.replace(entry.peer_urls.first_host(), "HOST").replace(&*entry.name, "NAME");
+            changes.insert(StartChange::Setting(key, value));
+        }
+        changes
     }
 }

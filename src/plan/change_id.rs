@@ -2,10 +2,13 @@
 //!
 //! The texts of the effects are hashed. If one is reworded, all open pull requests must be planned again.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 
 use crate::base::json;
 use crate::base::text::sha256;
+use crate::cluster::member::MemberId;
 use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::databases::QUOTA;
@@ -73,10 +76,11 @@ impl Document {
     }
 
     /// What the cluster has on record once this plan has begun or finished. A member that one attempt has taken down
-    /// must not count as down before the next.
+    /// must not count as down before the next. `started_now` has the members that this run has begun to start.
     pub(crate) fn last_change(
         &self,
         earlier: Option<&LastChange>,
+        started_now: &BTreeSet<MemberId>,
         finished: bool,
     ) -> Option<LastChange> {
         if self.purpose() != Purpose::Change || self.leaves_file_out() {
@@ -87,7 +91,11 @@ impl Document {
             earlier.filter(|last| !last.finished || last.topology == topology || !self.needs_run());
         let down_before =
             continued.map_or_else(|| self.base.down().collect(), |it| it.down_before.clone());
-        Some(LastChange { plan_id: self.plan_id.clone(), topology, finished, down_before })
+
+        let unfinished = earlier.filter(|last| !last.finished);
+        let mut started = unfinished.map(|last| last.started.clone()).unwrap_or_default();
+        started.extend(started_now.iter().map(|member| (*member, topology.clone())));
+        Some(LastChange { plan_id: self.plan_id.clone(), topology, finished, down_before, started })
     }
 
     /// The same new value is another change if it replaces another old one: a raise may have become a cut.

@@ -6,6 +6,7 @@ use std::ops::Deref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::amount::TimeSpan;
 use crate::base::finding::{Severity, code};
 use crate::base::json;
 use crate::cluster::member::Name;
@@ -33,6 +34,9 @@ pub struct Document {
     /// `apply` may restart each new learner once, if it stalls after its snapshot. A program may skip that.
     #[serde(rename = "restartsStalledLearners", default, skip_serializing_if = "json::is_default")]
     pub(super) restarts_stalled_learners: bool,
+    /// `policy.minHealthyTime`, if the file sets it. The `changeID` does not cover it.
+    #[serde(rename = "minHealthyTime", default, skip_serializing_if = "Option::is_none")]
+    pub(super) min_healthy_time: Option<TimeSpan>,
     /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) requires: Requirements,
@@ -131,6 +135,7 @@ impl Document {
             change_id: None,
             extras_digest: None,
             restarts_stalled_learners: false,
+            min_healthy_time: None,
             requires,
             hosts,
             silence: Silence::default(),

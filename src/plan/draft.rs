@@ -49,6 +49,7 @@ impl Draft {
         };
         Self(Document {
             extras_digest: request.extras_digest(),
+            min_healthy_time: request.min_healthy_time,
             ..Document::new(plan, requires, None)
         })
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::text::sha256;
@@ -28,6 +29,8 @@ pub struct Request {
     pub syncs_settings: bool,
     /// `policy.allowOutage`, likewise.
     pub allows_restart_outage: bool,
+    /// `policy.minHealthyTime`, likewise.
+    pub min_healthy_time: Option<TimeSpan>,
     /// `policy.refresh`, unless `--refresh` or `--no-refresh` says otherwise.
     pub refreshes: bool,
     /// `hooks`, for which a topology has no field.

@@ -12,6 +12,7 @@ use std::fmt::Display;
 
 use serde::Deserialize;
 
+use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, code};
 use crate::base::help::{Hint, Verb};
 use crate::base::json;
@@ -46,6 +47,7 @@ struct Sections {
     extras_digest: Option<String>,
     #[serde(default)]
     restarts_stalled_learners: bool,
+    min_healthy_time: Option<TimeSpan>,
     hosts: Option<HostSection>,
     #[serde(default)]
     silence: Silence,
@@ -55,13 +57,20 @@ impl Document {
     /// Reads a saved plan that is intact and consistent.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
         let requires = json::read::<Header>(text).map_err(unreadable)?.requirements()?;
-        let Sections { change_id, extras_digest, restarts_stalled_learners, hosts, silence } =
-            json::read(text).map_err(unreadable)?;
+        let Sections {
+            change_id,
+            extras_digest,
+            restarts_stalled_learners,
+            min_healthy_time,
+            hosts,
+            silence,
+        } = json::read(text).map_err(unreadable)?;
         let plan = serde_json::from_str(text).map_err(unreadable)?;
         let saved = Self {
             change_id,
             extras_digest,
             restarts_stalled_learners,
+            min_healthy_time,
             silence,
             ..Self::new(plan, requires, hosts)
         };

@@ -1,8 +1,10 @@
 //! What a plan says about itself as a whole. What concerns one step is in `effects.rs`.
 
+use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::base::finding::code::{HOST_DRIFT, NO_SPARE_VOTER};
 use crate::base::text::Text;
+use crate::cluster::op::Op;
 use crate::plan::Summary;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
@@ -41,6 +43,7 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
 /// What a reader must know before the first step.
 pub(super) fn before_steps(plan: &Document, reader: Reader, depth: Depth) -> Vec<Text> {
     let mut lines = recorded_settings::notes(plan);
+    lines.extend(canary_note(plan));
     if !plan.confirm_lost.is_empty() {
         let names = plan.confirm_lost.iter().map(code).collect::<Vec<_>>().join(", ");
         lines.push(
@@ -51,6 +54,22 @@ pub(super) fn before_steps(plan: &Document, reader: Reader, depth: Depth) -> Vec
         lines.push("`--refresh` shows the lines that change on each host.".into());
     }
     lines
+}
+
+/// Names the canaries, and how long `apply` watches them.
+fn canary_note(plan: &Document) -> Option<Text> {
+    let time = TimeSpan(plan.min_healthy_time());
+    let canaries = plan.canaries();
+    let first = canaries.first()?;
+    if time.0.is_zero() {
+        return None;
+    }
+
+    let names: Vec<&str> = canaries.iter().map(|start| &*start.action.member).collect();
+    let mut later_steps = plan.steps.iter().skip(first.id);
+    let moves_leader = later_steps.any(|step| matches!(step.op(), Op::MoveLeader { .. }));
+    let leader = if moves_leader { ", and so must the new leader" } else { "" };
+    Some(format!("Canary: {} must stay healthy for {time}{leader}.", names.join(", ")).into())
 }
 
 /// Only the hosts can show that everything matches. Other notes and warnings say what was left out.

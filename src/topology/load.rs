@@ -101,6 +101,9 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     } else if extra_policy.syncs_settings {
         warn("`policy.syncSettings` takes effect only in plans that the command line makes");
     }
+    if extra_policy.min_healthy_time.is_some() {
+        warn("`policy.minHealthyTime` takes effect only in plans that the command line makes");
+    }
     if hooks.programs().next().is_some() {
         warn("`hooks` run only in plans that the command line makes");
     }

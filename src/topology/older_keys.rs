@@ -1,5 +1,5 @@
 //! Keys of a topology file for which the released [`Topology`](super::Topology) has no field: those that only the first
-//! release had, `policy.syncSettings`, `policy.refresh` and `policy.allowOutage`.
+//! release had, `policy.syncSettings`, `policy.refresh`, `policy.allowOutage` and `policy.minHealthyTime`.
 //!
 //! These keys are taken out of the file's values, or rewritten, before serde reads the rest.
 
@@ -7,6 +7,7 @@ use schemars::Schema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::base::amount::TimeSpan;
 use crate::base::json::is_default;
 use crate::base::spelling::nearest;
 use crate::topology::findings::Findings;
@@ -47,6 +48,9 @@ pub(crate) struct ExtraPolicy {
     /// `allowOutage`.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) allows_restart_outage: bool,
+    /// `minHealthyTime`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) min_healthy_time: Option<TimeSpan>,
     /// `backupDir`, even if `backup: none` prevents plans from using it.
     pub(crate) backup_dir: Option<String>,
     /// `driver.exec.reboot`.
@@ -79,6 +83,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
         syncs_settings: sync_settings == Some(true) || refreshes,
         refreshes,
         allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
+        min_healthy_time: min_healthy_time(file, out),
         backup_dir: backup_dir(file, out),
         reboot_program: reboot_program(file, out),
     }
@@ -92,6 +97,22 @@ fn switch(file: &mut Value, key: &str, out: &mut Findings) -> Option<bool> {
     }
     report_misspelt(file, "/policy", &[key], out);
     value?.as_bool()
+}
+
+fn min_healthy_time(file: &mut Value, out: &mut Findings) -> Option<TimeSpan> {
+    const KEY: &str = "minHealthyTime";
+    let value = remove(file, "/policy", KEY);
+    report_misspelt(file, "/policy", &[KEY], out);
+
+    let span = serde_json::from_value(value?).ok();
+    if span.is_none() {
+        out.invalid_value(
+            "/policy",
+            KEY,
+            "write a duration such as `30s`, or `0s` to turn the wait off",
+        );
+    }
+    span
 }
 
 fn check_refresh(file: &Value, sync_settings: Option<bool>, out: &mut Findings) {
@@ -196,6 +217,8 @@ pub(super) fn policy_schema(schema: &mut Schema) {
     add_property(schema, "refresh", json!({ "description": about, "type": "boolean" }));
     let about = "Allow restarts that stop all writes, if both the cluster and the file have fewer than three voters. A plan that needs it stores it in `requires`.";
     add_property(schema, "allowOutage", json!({ "description": about, "type": "boolean" }));
+    let about = "How long the first member to get a change must stay healthy before the next one gets it; default: `10s`. Plans store it in `minHealthyTime`.";
+    add_property(schema, "minHealthyTime", json!({ "description": about, "type": "string" }));
 }
 
 /// Adds the older keys to the schema of `driver.exec`.

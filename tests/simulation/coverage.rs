@@ -9,7 +9,7 @@ use strum::IntoEnumIterator as _;
 use crate::generator::{Errand, errand_for_plan, errand_for_step};
 use crate::laws::Alternative;
 use crate::laws::Exemption;
-use crate::story::{Accident, Blow, FaultKind, RepairKind};
+use crate::story::{Accident, Blow, FaultKind, Poison, PoisonSource, RepairKind, Symptom};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Thing {
@@ -21,6 +21,8 @@ enum Thing {
     Accident(Accident),
     /// Only a repair that has had its effect counts.
     Repair(RepairKind),
+    /// A run has given the poison to a member.
+    Poison(PoisonSource, Symptom),
     Alternative(Alternative),
     Pair(Errand, Errand),
     Exemption(Exemption),
@@ -43,6 +45,10 @@ impl Coverage {
 
     pub fn count_repair(&mut self, kind: RepairKind) {
         self.count(Thing::Repair(kind), 1);
+    }
+
+    pub fn count_poison(&mut self, poison: Poison) {
+        self.count(Thing::Poison(poison.source, poison.symptom), 1);
     }
 
     pub fn count_blow(&mut self, blow: Blow) {
@@ -103,6 +109,10 @@ fn singles() -> impl Iterator<Item = Thing> {
         .chain(FaultKind::iter().map(Thing::FaultInACommand))
         .chain(Accident::iter().map(Thing::Accident))
         .chain(RepairKind::iter().map(Thing::Repair))
+        .chain(
+            PoisonSource::iter()
+                .flat_map(|source| Symptom::iter().map(move |it| Thing::Poison(source, it))),
+        )
 }
 
 impl fmt::Display for Coverage {

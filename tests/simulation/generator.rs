@@ -1,5 +1,6 @@
 //! The random operator. It knows only its own file, so the same story can be told to real servers.
 
+mod bad_changes;
 mod wrong_repairs;
 
 use etcdplan::internal::{Purpose, StepKind};
@@ -17,6 +18,8 @@ const MOST_MEMBERS: usize = 5;
 const REAL_SEEDS: u64 = 20;
 /// One of this many lives consists of faults, wrong repairs and the advice of `doctor`.
 const WRONG_REPAIRS: u64 = 11;
+/// One of this many lives rolls out a poisoned setting or binary.
+pub const BAD_CHANGES: u64 = 19;
 /// The quotas that a file has in turn. The large ones are above etcd's default.
 const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
 const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
@@ -98,6 +101,9 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     if seed >= REAL_SEEDS && seed.is_multiple_of(WRONG_REPAIRS) {
         return (wrong_repairs::story(&mut rng), Vec::new());
     }
+    if seed >= REAL_SEEDS && seed.is_multiple_of(BAD_CHANGES) {
+        return (bad_changes::story(&mut rng), Vec::new());
+    }
     let members = (1..=pick(&mut rng, &[1, 1, 2, 3, 3, 3, 3, 4, 5, 5])).map(Entry::new).collect();
     let quotas = if seed >= REAL_SEEDS && seed % 5 == 1 { LARGE_QUOTAS } else { SMALL_QUOTAS };
     let is_busy = seed >= REAL_SEEDS && (seed / 4).is_multiple_of(BUSY);
@@ -108,6 +114,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     let site = Site {
         stops_slowly: seed >= REAL_SEEDS && seed % 3 == 1,
         has_idle_clients: false,
+        poison: None,
         joins_stall: seed >= REAL_SEEDS && seed % 5 == 3,
         is_kubernetes: seed >= REAL_SEEDS && seed % 7 == 2,
         driver: if drifts {

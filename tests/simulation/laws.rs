@@ -1,6 +1,7 @@
-//! The nine laws as invariants. They are judged by the world's own state, and by what the command has shown.
+//! The laws as invariants. They are judged by the world's own state, and by what the command has shown.
 
 mod api_servers;
+mod bad_changes;
 mod effects;
 mod endings;
 mod exemptions;
@@ -38,6 +39,7 @@ pub enum Law {
     ThePlanIsTheWholeTruth,
     DoneMeansSeen,
     LookingDoesNoHarm,
+    ABadChangeStopsEarly,
     /// If the file and the hosts differ, a plan says so, and the plan after its apply is empty.
     TheFileConverges,
 }
@@ -102,6 +104,10 @@ struct CommandRecord {
     started_before_blow: Option<MemberId>,
     /// Whether the alarm was active when the command began.
     had_alarm: bool,
+    /// Whether every member served then, how many had the poison, and how often it had killed one.
+    was_healthy: bool,
+    poisoned: usize,
+    crashes: u32,
     /// The defects that the hosts had when the command began.
     defects: Vec<Fault>,
     /// The members whose installed etcd has failed its check.
@@ -150,8 +156,15 @@ impl Judge {
             .collect();
         let ready = world.hosts.iter().filter(|(_, host)| host.has_ready_api_server(world.now));
         let ready_api_servers = ready.map(|(number, _)| *number).collect();
-        self.command =
-            CommandRecord { had_alarm, defects, ready_api_servers, ..CommandRecord::default() };
+        self.command = CommandRecord {
+            had_alarm,
+            was_healthy: world.is_healthy(),
+            poisoned: bad_changes::poisoned_members(world),
+            crashes: bad_changes::crashes(world),
+            defects,
+            ready_api_servers,
+            ..CommandRecord::default()
+        };
     }
 
     pub fn struck_by(&mut self, blow: Blow, world: &World) {

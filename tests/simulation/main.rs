@@ -18,6 +18,7 @@
 mod advice;
 mod aftermath;
 mod api_servers;
+mod canaries;
 mod coverage;
 mod generator;
 mod guards;
@@ -113,7 +114,8 @@ fn seeds_from_environment(default: Range<u64>) -> Range<u64> {
 fn fixed_seeds_keep_the_laws() {
     // Few lives have hosts that drift, and fewer still in the middle of a command.
     let drifting = (1105..1500).filter(|seed: &u64| seed.is_multiple_of(generator::DRIFTING));
-    assert_eq!(simulate((0..500).chain(drifting)).gaps(false), [""; 0]);
+    let poisoned = (500..2500).filter(|seed: &u64| seed.is_multiple_of(generator::BAD_CHANGES));
+    assert_eq!(simulate((0..500).chain(drifting).chain(poisoned)).gaps(false), [""; 0]);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcdplan::amount::TimeSpan;
 use etcdplan::apply::RunOptions;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
@@ -67,6 +68,7 @@ impl Life {
     pub fn new(story: &Story) -> Self {
         let mut world = World::new(&story.file);
         world.joins_stall = story.site.joins_stall;
+        world.poison = story.site.poison;
         if story.site.is_kubernetes {
             world.add_api_servers();
         }
@@ -446,6 +448,8 @@ impl Life {
             allows_restart_outage: self.site.policies.contains(&Policy::AllowOutage),
             syncs_settings: self.site.syncs_settings(),
             refreshes: self.site.refreshes() && !flags.has(Switch::NoRefresh),
+            // A short watch keeps the other lives quick.
+            min_healthy_time: self.site.poison.is_none().then_some(TimeSpan(SECOND)),
             reboot_program: Some(vec!["reboot".to_owned()]),
             hooks: serde_json::from_value(hooks).unwrap(),
             ..Request::default()

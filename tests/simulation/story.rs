@@ -44,6 +44,33 @@ pub struct Site {
     pub is_kubernetes: bool,
     /// Whether the first process of a member that joins answers no client for 7 s.
     pub joins_stall: bool,
+    pub poison: Option<Poison>,
+}
+
+/// `poison=setting/loops/4`: with the poisoned setting, etcd dies 4 s after it serves, and is restarted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Poison {
+    pub source: PoisonSource,
+    pub symptom: Symptom,
+    pub seconds: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum PoisonSource {
+    /// `heartbeat=166`.
+    Setting,
+    /// etcd 3.7.
+    Binary,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Symptom {
+    Crashes,
+    Loops,
+    DiesAsLeader,
+    RejectsWrites,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Display, EnumString)]

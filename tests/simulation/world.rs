@@ -6,6 +6,7 @@ pub mod api_servers;
 pub mod client;
 pub mod driver;
 mod facts;
+pub mod poison;
 mod raft;
 mod repairs;
 mod start;
@@ -20,7 +21,7 @@ use etcdplan::survey::ListedMember;
 use etcdplan::topology::Topology;
 use etcdplan::url::Urls;
 
-use crate::story::{Fault, FaultKind, File};
+use crate::story::{Fault, FaultKind, File, Poison};
 
 pub use raft::{Lock, Replica};
 
@@ -60,6 +61,7 @@ pub struct World {
     pub starts_slowly: bool,
     /// Whether each member that joins gets a snapshot, and then stalls.
     pub joins_stall: bool,
+    pub poison: Option<Poison>,
     /// How long an inhibitor delays each requested reboot.
     pub shutdown_delay: Duration,
     /// What must never happen, as the world has seen it.
@@ -108,6 +110,7 @@ pub struct Host {
     /// What a recovery has renamed.
     pub aside: Option<Data>,
     pub api_server: Option<api_servers::Pod>,
+    pub poisoning: poison::Poisoning,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -142,6 +145,8 @@ pub struct Process {
     serves_at: Duration,
     /// A new process answers no client before it has had a leader.
     pub has_served: bool,
+    /// How often it has served its metrics.
+    scrapes: u64,
     /// The host of its leader.
     pub leader: Option<u8>,
     /// Since when it could have won an election.
@@ -306,8 +311,9 @@ impl World {
 
     /// All faults end, but a process that has crashed stays down, and a host that is gone stays away.
     pub fn end_faults(&mut self) {
-        self.starts_slowly = false;
+        (self.starts_slowly, self.poison) = (false, None);
         for host in self.hosts.values_mut() {
+            host.poisoning = <_>::default();
             (host.only_minor, host.gives_no_hash) = (None, false);
             host.defects.clear();
         }

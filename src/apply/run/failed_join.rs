@@ -62,11 +62,12 @@ impl Run<'_> {
             cluster.members.get(&learner)?.health != Health::Healthy || self.turn.sent.is_some();
         let is_late = self.turn.waited >= self.options.step_timeout && is_to_blame;
         let did_not_start = step.op().starts() && matches!(self.turn.answer, Some(Err(_)));
+        let has_crashed = why.iter().any(|finding| finding.code == code::CRASHED);
         // No learner catches up without a quorum, and a cluster that someone else changes is left alone.
         let is_as_planned = cluster.lost_quorum().is_none()
             && self.plan.stages.get(self.done())?.same_members(cluster);
         let at = self.plan.topology.member(&learner)?.place();
-        ((is_late || did_not_start) && is_as_planned).then(|| FailedJoin {
+        ((is_late || did_not_start || has_crashed) && is_as_planned).then(|| FailedJoin {
             stop: Op::Stop { at: &at }.on(&learner),
             learner,
             why: why.to_vec(),

@@ -35,7 +35,7 @@ impl Run<'_> {
         true
     }
 
-    pub(super) fn failures(&self) -> Vec<Finding> {
+    pub(in crate::apply) fn failures(&self) -> Vec<Finding> {
         self.failed.values().map(|failure| failure.why.clone()).collect()
     }
 

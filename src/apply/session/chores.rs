@@ -7,15 +7,18 @@
 //! ```
 
 use crate::apply::session::api_servers::ApiServerState;
+use crate::apply::session::canaries::{CanaryGate, Watch, WatchTimer};
+use crate::apply::session::changed_members::ChangedMembers;
 use crate::apply::session::downgrade_conversions::Conversions;
 use crate::apply::session::evidence::{GatheredEvidence, StartQuestions};
 use crate::apply::session::hooks::HookState;
 use crate::apply::session::install_hook::InstallState;
 use crate::apply::session::reboot::RebootState;
+use crate::apply::session::write_check::WriteCheck;
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
 use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId};
+use crate::cluster::member::{Health, MemberId, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::Step;
@@ -36,6 +39,10 @@ pub(super) enum Chore<'p> {
     },
     /// Deletes the record that a removed member is out of service.
     ForgetRemoved(MemberId),
+    /// Begins to track a member that an earlier run has changed.
+    Track(LiveMember),
+    CheckWrites(LiveMember, WriteCheck),
+    Watch(Watch),
     /// Runs `afterStart`, and deletes the record that the member is out of service.
     ReturnToService(LiveMember),
     /// Lets the operator hold the run before this action.
@@ -74,21 +81,36 @@ pub(super) struct ChoreState {
     pub installs: InstallState,
     pub reboots: RebootState,
     pub api_servers: ApiServerState,
+    pub changed: ChangedMembers,
+    pub watch_timer: WatchTimer,
 }
 
-/// The next chore before an action or, without one, at the end of the run. The hooks come last, so that a member is out
+/// Where a run stands when it asks for a chore.
+#[derive(Clone, Copy)]
+pub(super) enum RunPhase<'a> {
+    BeforeAction(&'a Action),
+    BeforeSuccess,
+    /// The run has ended, perhaps with an error, and only cleans up.
+    Ended,
+}
+
+/// The next chore that is due. The hooks come last, so that a member is out
 /// of service for as short a time as possible.
 pub(super) fn next<'p>(
     progress: &Progress<'p>,
     state: &ChoreState,
-    action: Option<&Action>,
+    steps_done: usize,
+    phase: RunPhase<'_>,
 ) -> Option<Chore<'p>> {
     let list = [
         // What earlier steps have left.
         Moment::forget_install,
         Moment::forget_removed,
+        Moment::track,
+        Moment::check_writes,
         Moment::return_to_service,
         Moment::start_api_server,
+        Moment::watch,
         // What the next action needs.
         Moment::leave_to_kubeadm,
         Moment::refuse_unconverted,
@@ -106,7 +128,11 @@ pub(super) fn next<'p>(
         Moment::before_reboot,
         Moment::check_host,
     ];
-    let moment = Moment { plan: progress.plan, progress, state, action };
+    let action = if let RunPhase::BeforeAction(action) = phase { Some(action) } else { None };
+    let gate = CanaryGate { progress, changed: &state.changed, steps_done, action };
+    let has_ended = matches!(phase, RunPhase::Ended) || state.changed.failed.is_some();
+    let gate = if has_ended { None } else { Some(gate) };
+    let moment = Moment { plan: progress.plan, progress, state, action, gate };
     list.into_iter().find_map(|if_due| if_due(&moment))
 }
 
@@ -116,6 +142,8 @@ struct Moment<'a, 'p> {
     progress: &'a Progress<'p>,
     state: &'a ChoreState,
     action: Option<&'a Action>,
+    /// Absent once the outcome of the run is decided.
+    gate: Option<CanaryGate<'a, 'p>>,
 }
 
 impl<'p> Moment<'_, 'p> {
@@ -140,12 +168,34 @@ impl<'p> Moment<'_, 'p> {
         Some(Chore::ForgetRemoved(removed))
     }
 
-    /// The member of the next action stays out of service, and so does one whose host may still go down.
+    fn track(&self) -> Option<Chore<'p>> {
+        self.gate.as_ref()?.untracked_member().cloned().map(Chore::Track)
+    }
+
+    /// A learner accepts no writes, so it is checked once it votes.
+    fn check_writes(&self) -> Option<Chore<'p>> {
+        let tracked = &self.gate.as_ref()?.changed.tracked;
+        self.progress.seen.members.iter().find_map(|member| {
+            let state = tracked.get(&member.id)?.write_check;
+            let is_due = state != WriteCheck::Done
+                && member.role == Role::Voter
+                && member.endpoint.is_some()
+                && self.progress.seen.leader.is_some();
+            is_due.then(|| Chore::CheckWrites(member.clone(), state))
+        })
+    }
+
+    fn watch(&self) -> Option<Chore<'p>> {
+        self.gate.as_ref()?.next_watch().map(Chore::Watch)
+    }
+
+    /// The member of the next action stays out of service. So does one that has failed, or whose host may still go down.
     fn return_to_service(&self) -> Option<Chore<'p>> {
         let is_due = |member: &&LiveMember| {
             self.state.hooks.out_of_service.contains(&member.id)
                 && self.has_yet_to_call(Hook::AfterStart, member)
                 && self.plan.is_fit_for_service(member)
+                && !self.state.changed.has_failed(&self.plan.name(member))
                 && !self.state.reboots.record.is_requested(member.id)
                 && self.action.is_none_or(|next| next.member != self.plan.name(member))
         };

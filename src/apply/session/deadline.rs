@@ -21,6 +21,10 @@ impl Deadline {
         Self(timeout.and_then(|timeout| clock.now().checked_add(timeout)))
     }
 
+    pub(super) fn extend(&mut self, by: Duration) {
+        self.0 = self.0.map(|end| end.saturating_add(by));
+    }
+
     pub(crate) fn time_left(self, clock: &impl Clock) -> Option<Duration> {
         Some(self.0?.saturating_sub(clock.now()))
     }

@@ -92,7 +92,6 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             start.next_probe.is_some() && start.job.step == Some(self.history.steps_done + 1);
         let has_peers = is_current
             && !start.job.is_new()
-            && self.plan.canary().map(|step| step.id) != start.job.step
             && live.health == Health::Healthy
             && self.backend.hosts().peers_have_connected(&start.job, &self.progress.seen).await;
         if has_peers {
@@ -123,7 +122,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let was_healthy = self.started_member().is_some_and(|live| live.health == Health::Healthy);
         // After these failures, the last observation may be older than the start.
         let serves = was_healthy && ![code::NO_ANSWER, code::NO_PROCESS].contains(&&*failure.code);
-        if serves || [code::INTERRUPTED, code::STOPPED_AS_ASKED].contains(&&*failure.code) {
+        if serves
+            || [code::INTERRUPTED, code::STOPPED_AS_ASKED, code::CRASHED].contains(&&*failure.code)
+        {
             return;
         }
         if let Some((fault, _)) = self.fault_of(&start.job).await {

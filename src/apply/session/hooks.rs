@@ -33,6 +33,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let (plan, name) = (self.plan, self.plan.name(member));
         let step = plan.steps_with(Hook::AfterStart).find(|step| step.action.member == name);
         self.call_hook(Hook::AfterStart, step, member).await?;
+        self.chores.changed.restart_clocks(member.id);
+        Box::pin(self.confirm_lock()).await?;
         self.check_is_not_overtaken().await?;
         self.chores.hooks.called.remove(&(Hook::BeforeStop, member.id));
         self.record_in_service(member.id).await;
@@ -137,6 +139,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         member: &LiveMember,
     ) -> Result<(), Finding> {
         let hook = call.hook;
+        if matches!(hook, Hook::Install | Hook::BeforeReboot) {
+            self.expect_restart_by_hook(member.id, &call.start.place().host);
+        }
         if hook == Hook::Install {
             self.record_intent().await?;
         }

@@ -1,14 +1,17 @@
 //! When a run reads and writes the cluster's record of the last apply.
 
+use std::collections::BTreeSet;
 use std::mem;
 
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
+use crate::apply::session::changed_members::StartedWith;
 use crate::apply::session::settings::SettingsState;
 use crate::backend::keys::last_apply::{self, ApplyState, Written};
 use crate::backend::keys::{deferred, installs, out_of_service};
 use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Finding, code};
+use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
 use crate::etcd::lock::key_unavailable;
@@ -32,6 +35,9 @@ pub(super) struct RecordState {
     suspended: Option<Intent>,
     /// The last change before this run.
     earlier_change: Option<LastChange>,
+    /// The members that this run has begun to start, and those of them that the record has.
+    pub started: BTreeSet<MemberId>,
+    stored_started: BTreeSet<MemberId>,
     /// Whether the operator was told that the record waits on this machine.
     was_deferred: bool,
 }
@@ -96,6 +102,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.record.read.clone_from(&seen.last_apply);
         self.record.earlier_change =
             last_apply::change(&*self.etcd, seen).await.unwrap_or_default();
+        self.inherit_changed_members(earlier.as_ref(), &own, seen);
         if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
             self.record.status = Record::Kept;
             return Ok(());
@@ -120,6 +127,40 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
+    /// Notes which members have an unfinished change, whichever run gave it to them.
+    fn inherit_changed_members(
+        &mut self,
+        earlier: Option<&Intent>,
+        own: &Intent,
+        seen: &Observation,
+    ) {
+        let unfinished = self.record.earlier_change.as_ref().filter(|change| !change.finished);
+        for member in &seen.members {
+            let is_same_file = match (unfinished.and_then(|it| it.started.get(&member.id)), earlier)
+            {
+                (Some(topology), _) => *topology == self.plan.scope().file,
+                // Releases before 0.6 record only their restarts.
+                (None, Some(intent)) if intent.has_restarted(member.id) => {
+                    intent.topology_digest == own.topology_digest
+                }
+                (None, _) => continue,
+            };
+            let file = if is_same_file { StartedWith::SameFile } else { StartedWith::OtherFile };
+            self.chores.changed.inherited.insert(member.id, file);
+        }
+    }
+
+    /// The restarts that a retry may skip. It repeats that of a failed member, to pick up a fix on the host.
+    fn successful_restarts(&self) -> Restarted {
+        let mut restarts = self.progress.restarts.done();
+        for member in &self.progress.seen.members {
+            if self.chores.changed.has_failed(&self.plan.name(member)) {
+                restarts.done.remove(&member.id);
+            }
+        }
+        restarts
+    }
+
     /// Records this change before it is acted on. Without a leader, the write would fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
         self.confirm_starts();
@@ -131,10 +172,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             reboots: self.chores.reboots.record.clone(),
             ready_api_servers: self.chores.api_servers.were_ready.clone(),
             replace: self.flags.replace.clone(),
-            ..self.plan.intent(self.progress.restarts.done())
+            ..self.plan.intent(self.successful_restarts())
         };
         let written = Record::Written(intent.clone().into());
-        if (self.record.status == written && self.record.settings.is_stored())
+        let is_stored = self.record.status == written
+            && self.record.settings.is_stored()
+            && self.record.started == self.record.stored_started;
+        if is_stored
             || self.record.status == Record::Kept
             || self.progress.seen.leader.is_none()
             || self.sees_ending_cluster()
@@ -231,12 +275,16 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 (last.by.as_str(), last.plan_id.as_str(), ApplyState::Begun(Some(intent)));
             last_apply::write(etcd, by, id, then, state, settings, change).await?
         } else {
-            let (by, change) = (etcd.holder(), self.plan.last_change(change.as_ref(), is_finished));
+            let (by, change) = (
+                etcd.holder(),
+                self.plan.last_change(change.as_ref(), &record.started, is_finished),
+            );
             last_apply::write(etcd, &by, &self.plan.plan_id, seen, state, settings, change).await?
         };
         if written == Written::Deferred && !mem::replace(&mut self.record.was_deferred, true) {
             self.show("until the alarm is gone, only this machine has the record of this apply");
         }
+        self.record.stored_started.clone_from(&self.record.started);
         self.record.settings.stored = self.record.settings.current.clone();
         Ok(())
     }

@@ -71,7 +71,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             {
                 // In an outage, the start may have come before the record could be read.
                 self.record.settings.current.begin_start(id, &entry);
-                if step.id <= self.history.steps_done && self.has_made_the_process(&step.action) {
+                if self.chores.changed.has_failed(&step.action.member) {
+                    // The start did not succeed after all, so both a retry and a revert must restart this member.
+                    let keys =
+                        self.plan.changed_settings(step).into_iter().map(|it| it.key).collect();
+                    self.record.settings.current.disprove(id, &entry, &keys);
+                } else if step.id <= self.history.steps_done
+                    && self.has_made_the_process(&step.action)
+                {
                     self.record.settings.current.confirm(id, &entry);
                 }
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::backend::{Call, Clock, Etcd, Keys, Lease, journal};
+use crate::backend::{Call, Clock, Etcd, Keys, Lease, WriteError, journal};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
@@ -22,6 +22,7 @@ use crate::evidence::databases::Databases;
 use crate::evidence::examination::Contact;
 use crate::evidence::features::Features;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
 use crate::topology::Topology;
@@ -55,6 +56,10 @@ impl Etcd for Cluster {
 
     fn databases(&self) -> Databases {
         self.databases()
+    }
+
+    fn process_counters(&self, member: MemberId) -> ProcessCounters {
+        self.process_counters(member)
     }
 
     fn broken_links(&self) -> Vec<BrokenLink> {
@@ -204,6 +209,10 @@ impl Etcd for Cluster {
 
     async fn delete_key(&self, key: &str) -> Result<(), String> {
         self.delete_key(key).await
+    }
+
+    async fn rewrite_key_through(&self, endpoint: &Url, key: &str) -> Result<(), WriteError> {
+        self.rewrite_key_through(endpoint, key).await
     }
 
     fn read_deferred(&self, cluster: ClusterId) -> Option<String> {

@@ -12,6 +12,7 @@ use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{self, ApiReadiness, ApiServer, ControlPlane};
+use crate::evidence::process::ProcessIds;
 use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
 use crate::machines::{Machines, Script};
@@ -96,6 +97,10 @@ impl HostOperations for Machines {
 
     async fn check_started(&self, start: &Job) -> Result<(), Finding> {
         Box::pin(self.check_started(start)).await
+    }
+
+    async fn process_ids(&self, start: &Job) -> Option<ProcessIds> {
+        Box::pin(self.process_ids(start)).await
     }
 
     async fn peers_have_connected(&self, start: &Job, live: &Observation) -> bool {

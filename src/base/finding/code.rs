@@ -35,6 +35,12 @@ pub(crate) const INTERRUPTED: &str = "E0430";
 pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
 /// The run is no longer sure that it holds the lock.
 pub(crate) const LOST_LOCK: &str = "E0432";
+/// A member has lost the process in which it served.
+pub(crate) const CRASHED: &str = "E0456";
+/// A member with the change does not accept writes.
+pub(crate) const REJECTS_WRITES: &str = "E0457";
+/// A member with the change has not stayed healthy for `policy.minHealthyTime`.
+pub(crate) const UNSTABLE: &str = "E0458";
 /// A hook has failed, or cannot be run.
 pub(crate) const HOOK_FAILED: &str = "E0438";
 /// The plan is not the change that `--expect` names.

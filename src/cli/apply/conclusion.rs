@@ -24,6 +24,10 @@ pub(super) fn conclude(
     args: &Apply,
     console: Console,
 ) -> Result<(), Vec<Finding>> {
+    let follow_up =
+        progress.final_findings.iter().filter(|finding| !ending.is_ended_by(&finding.code));
+    console.report(&follow_up.cloned().map(Finding::into_warning).collect::<Vec<_>>());
+
     let outcome = match &ending.result {
         Ok(outcome) => outcome,
         Err(findings) => {

@@ -223,7 +223,8 @@ impl Stage<'_> {
             // A failed attempt may have taken a member down, and so may the change that was already made.
             let kept = earlier.filter(|last| !last.finished || !result.has_applied());
             let own = result.plan.as_ref().filter(|_| result.has_applied());
-            let last_change = own.and_then(|plan| plan.last_change(kept.as_ref(), true)).or(kept);
+            let last_change =
+                own.and_then(|plan| plan.last_change(kept.as_ref(), &[].into(), true)).or(kept);
             self.target.seen = result.live.as_ref().map(|live| Seen {
                 need: Need::Nothing,
                 is_sound: live.takes_writes(),

@@ -122,8 +122,13 @@ impl SshDriver {
         script: &Script,
     ) -> Option<String> {
         self.gathered.hosts.facts_of(job)?.supervisor.plain_unit()?;
+        self.read_output(script).await
+    }
+
+    /// The output of a script that only reads. `None`: it failed.
+    pub(in crate::machines) async fn read_output(&self, script: &Script) -> Option<String> {
         let mut output = String::new();
-        self.client.run_read_only(script, &mut |line| output.push_str(&line)).await.ok()?;
+        self.client.run_read_only(script, &mut |line| output.extend([&line, "\n"])).await.ok()?;
         Some(output)
     }
 

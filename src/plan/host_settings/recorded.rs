@@ -109,8 +109,9 @@ fn compare(
             base.given.disprove(live.id, entry, drifted);
         }
         // The new settings of an unfinished apply may be why a member is down.
-        let was_restarted =
-            seen.evidence.intent.is_some() && seen.evidence.settings.has_unfinished_start(live.id);
+        let was_restarted = seen.evidence.intent.as_ref().is_some_and(|intent| {
+            intent.has_restarted(live.id) || seen.evidence.settings.has_unfinished_start(live.id)
+        });
         if differs(&base.given) && !is_left_to_host && (live.health.may_run() || was_restarted) {
             restarts.insert(entry.name.clone());
         }

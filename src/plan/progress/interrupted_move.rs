@@ -42,7 +42,7 @@ pub(crate) fn has_moved(plan: &Plan, live: &LiveMember) -> bool {
 
 /// Whether the member of the next step has its new peer URLs, and has yet to start on its new host. `done` is the
 /// number of steps that are done.
-pub(super) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
+pub(crate) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
     let Some(next) = plan.steps.get(done) else { return false };
     let own = || plan.steps_of(&next.action.member);
     own().any(|step| matches!(step.op(), Op::MoveData { .. }))

@@ -395,6 +395,7 @@ impl Cluster {
     fn record(self) -> Option<LastChange> {
         let (topology, finished) = self.last_change?;
         Some(LastChange {
+            started: [].into(),
             plan_id: "last".into(),
             topology: format!("{topology:02}"),
             finished,

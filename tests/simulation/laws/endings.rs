@@ -28,6 +28,7 @@ impl Judge {
         if is_done && (output.has_acted || output.is_from_file) {
             self.as_last_seen(world, |judge, world| judge.check_goal(plan, output, world));
         }
+        self.check_bad_change(plan, output, world);
         self.check_reason_to_stop(output);
         self.check_api_servers_after(plan, output, world);
         let cannot_restart = |(_, host): &(&ListedMember, &Host)| {

@@ -231,7 +231,7 @@ impl RealLife {
             "apiVersion: etcdplan/v1\ncluster: {{ name: life, version: \"{}\"{id} }}\n\
              driver: {{ kind: process, process: {{ etcd: bin/etcd, root: hosts }} }}\n\
              host: {{ env: {{ ETCD_QUOTA_BACKEND_BYTES: \"{}\", ETCD_UNSAFE_NO_FSYNC: \"true\" }} }}\n\
-             hooks: {{ {} }}\npolicy: {{ allowEvenVoters: true{} }}\n{}",
+             hooks: {{ {} }}\npolicy: {{ minHealthyTime: 1s, allowEvenVoters: true{} }}\n{}",
             release(file.minor),
             file.quota_bytes().expect("a life on real servers has a quota"),
             hooks.collect::<Vec<_>>().join(", "),

@@ -1,6 +1,8 @@
 //! Writes a story as text, and reads it back.
 
-use crate::story::{Blow, Command, Entry, Fault, File, Flags, Line, Mishap, Repair, Site, Story};
+use crate::story::{
+    Blow, Command, Entry, Fault, File, Flags, Line, Mishap, Poison, Repair, Site, Story,
+};
 use std::fmt::{self, Display};
 use std::str::FromStr;
 
@@ -20,6 +22,9 @@ impl Display for Story {
         }
         if !self.site.policies.is_empty() {
             write!(f, " policy={}", joined(&self.site.policies, ","))?;
+        }
+        if let Some(Poison { source, symptom, seconds }) = self.site.poison {
+            write!(f, " poison={source}/{symptom}/{seconds}")?;
         }
         if self.site.is_kubernetes {
             f.write_str(" clients=kubernetes")?;
@@ -53,6 +58,7 @@ impl FromStr for Story {
                 Some(("policy", list)) => {
                     site.policies = list.split(',').map(parsed).collect::<Result<_, _>>()?;
                 }
+                Some(("poison", poison)) => site.poison = Some(poison.parse()?),
                 Some(("joins", "stall")) => site.joins_stall = true,
                 Some(("stops", "slow")) => site.stops_slowly = true,
                 Some(("clients", "kubernetes")) => site.is_kubernetes = true,
@@ -62,6 +68,17 @@ impl FromStr for Story {
         }
         let lines = lines.map(str::parse).collect::<Result<_, _>>()?;
         Ok(Self { file: file.join(" ").parse()?, site, lines })
+    }
+}
+
+impl FromStr for Poison {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let [source, symptom, seconds] = text.split('/').collect::<Vec<_>>()[..] else {
+            return Err(format!("cannot read `{text}`"));
+        };
+        Ok(Self { source: parsed(source)?, symptom: parsed(symptom)?, seconds: parsed(seconds)? })
     }
 }
 

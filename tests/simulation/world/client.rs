@@ -13,8 +13,8 @@ use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
     Agreement, BrokenLink, Call, Certificates, Clock, Comparison, Contact, Database, Databases,
-    Etcd, Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, Purpose, Silence, V2KeysReport,
-    Verification,
+    Etcd, Features, Keys, LOCK_IS_LOST, Lease, LockAttempt, ProcessCounters, Purpose, Silence,
+    V2KeysReport, Verification, WriteError,
 };
 use etcdplan::member::{ClusterId, MemberId, Role};
 use etcdplan::observation::{LiveMember, Observation};
@@ -159,9 +159,17 @@ impl Etcd for Client {
             let seen = state.world.observe(self.cluster)?;
             state.endpoints =
                 seen.members.iter().filter_map(|member| member.endpoint.clone()).collect();
+            for process in state.world.hosts.values_mut().filter_map(|host| host.process.as_mut()) {
+                process.scrapes += u64::from(process.has_served);
+            }
             state.judge.was_observed();
             Ok(seen)
         })
+    }
+
+    fn process_counters(&self, member: MemberId) -> ProcessCounters {
+        let scrapes = self.world(|world| Some(world.answer_of(member)?.process.scrapes));
+        ProcessCounters { scrapes, cpu_time: None }
     }
 
     fn broken_links(&self) -> Vec<BrokenLink> {
@@ -371,6 +379,24 @@ impl Etcd for Client {
 
     async fn delete_key(&self, key: &str) -> Result<(), String> {
         self.change_key(key, None).await
+    }
+
+    async fn rewrite_key_through(&self, endpoint: &Url, _: &str) -> Result<(), WriteError> {
+        self.scene.with(|State { world, judge, shown, site, .. }| {
+            judge.before_effect(Effect::Key, shown.as_deref(), world, site);
+            let process = world.hosts[&host_number(endpoint.host())].process.as_ref();
+            let Some(process) = process.filter(|process| process.leader.is_some()) else {
+                return Err(WriteError::Transient(TIMED_OUT.to_owned()));
+            };
+            if world.rejects_writes(process) {
+                return Err(WriteError::Rejected("etcdserver: request is too large".to_owned()));
+            }
+            if !world.has_room() {
+                return Err(WriteError::Impossible(NO_SPACE.to_owned()));
+            }
+            world.commit(|_| ());
+            Ok(())
+        })
     }
 
     fn read_deferred(&self, cluster: ClusterId) -> Option<String> {

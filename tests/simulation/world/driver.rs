@@ -10,8 +10,8 @@ use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Document, GivenSettings, Hook,
     HookCall, HostOperations, HostReport, HostSection, Inspected, Inspection, Job, JobKind, OnCopy,
-    Purpose, Recording, Say, Sites, StoredState, V2Keys, check_before_start, check_disks_are_empty,
-    check_owner, review_findings,
+    ProcessIds, Purpose, Recording, Say, Sites, StoredState, V2Keys, check_before_start,
+    check_disks_are_empty, check_owner, review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
@@ -393,6 +393,16 @@ impl HostOperations for Machines {
 
     async fn check_started(&self, _: &Job) -> Result<(), Finding> {
         Ok(())
+    }
+
+    async fn process_ids(&self, start: &Job) -> Option<ProcessIds> {
+        self.0.with(|State { world, site, .. }| {
+            if site.driver == Driver::Exec && !site.refreshes() {
+                return None;
+            }
+            let process = world.reach(&start.place().host).ok()?.process.iter();
+            Some(process.map(|it| u32::try_from(it.started_at.as_millis()).unwrap()).collect())
+        })
     }
 
     async fn has_installed_snapshot(&self, start: &Job) -> Option<bool> {

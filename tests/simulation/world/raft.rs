@@ -137,10 +137,16 @@ impl World {
                 data.replica.downgrade.is_some_and(|(_, since)| self.now <= since + 4 * SECOND);
             self.now < process.serves_at || process.stands_since.is_some() || is_converting
         };
-        !self
-            .hosts
-            .values()
-            .any(|host| is_busy(host) || host.goes_down_at.or(host.boots_at).is_some())
+        let has_timer = |host: &Host| {
+            let timers = [
+                host.goes_down_at,
+                host.boots_at,
+                host.poisoning.dies_at,
+                host.poisoning.restarts_at,
+            ];
+            timers.iter().any(Option::is_some)
+        };
+        !self.hosts.values().any(|host| is_busy(host) || has_timer(host))
     }
 
     /// Commits a change, if there is a leader.
@@ -226,6 +232,7 @@ impl World {
 
     /// Does all that the members do without being asked.
     pub fn settle(&mut self) {
+        self.apply_poison();
         self.end_removed_members();
         self.follow_leaders();
         self.elect();

@@ -45,6 +45,7 @@ impl World {
             ready_at,
             serves_at: if stalls { started_at + 7 * SECOND } else { ready_at },
             has_served,
+            scrapes: 0,
             leader,
             stands_since,
             readdressed_at: None,

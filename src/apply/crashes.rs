@@ -1,0 +1,210 @@
+//! Detects that a member has lost the process in which it served.
+//!
+//! Linux derives a process's start time from the wall clock, so a clock step changes it too. A new start time therefore
+//! counts as a crash only if the PID or reset counters confirm it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::apply::run::USUAL_ELECTION;
+use crate::apply::session::aftermath::Aftermath;
+use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
+use crate::base::finding::{Finding, code};
+use crate::base::help::{Flag, Hint, Verb};
+use crate::base::text::Text;
+use crate::cluster::member::{MemberId, Name};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::diagnosis::outage::describe_crash;
+use crate::evidence::process::{ProcessCounters, ProcessIds};
+use crate::plan::document::Document;
+use crate::plan::job::Job;
+
+/// The process in which a member has served.
+#[derive(Debug)]
+pub(crate) struct ServingProcess {
+    /// The job that starts the member, by which the driver finds its host and data.
+    pub(super) job: Job,
+    /// Absent if the driver cannot see the process.
+    ids: Option<ProcessIds>,
+    started_at: Option<u64>,
+    counters: ProcessCounters,
+    /// Since when the cluster has reported the member as dead.
+    dead_since: Option<Duration>,
+    /// Whether the start time has changed without evidence for or against a crash.
+    has_unexplained_start: bool,
+}
+
+/// What one observation shows about that process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ProcessStatus {
+    /// Nothing suggests that it has ended.
+    Unchanged,
+    /// It may have ended.
+    InDoubt,
+    Crashed(Crash),
+}
+
+/// How a member has lost its process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Crash {
+    Down,
+    Restarted,
+}
+
+impl ServingProcess {
+    /// Identifies the process of a member in the last observation.
+    pub(super) async fn identify(job: Job, member: &LiveMember, backend: &impl Backend) -> Self {
+        let counters = backend.etcd().process_counters(member.id);
+        let ids = backend.hosts().process_ids(&job).await.filter(|ids| !ids.is_empty());
+        let started_at = member.started_at;
+        Self { job, ids, started_at, counters, dead_since: None, has_unexplained_start: false }
+    }
+
+    /// Compares the member in the last observation with this process. The host is asked only if the metrics leave a doubt.
+    pub(super) async fn check(
+        &mut self,
+        member: &LiveMember,
+        backend: &impl Backend,
+    ) -> ProcessStatus {
+        let now = backend.etcd().now();
+        self.dead_since =
+            if member.health.may_run() { None } else { self.dead_since.or(Some(now)) };
+
+        let mut has_new_start = false;
+        if member.endpoint.is_some() && member.started_at.is_some() {
+            let counters = backend.etcd().process_counters(member.id);
+            let earlier_counters = std::mem::replace(&mut self.counters, counters);
+            let earlier_start = std::mem::replace(&mut self.started_at, member.started_at);
+            if earlier_start == member.started_at {
+                return ProcessStatus::Unchanged;
+            }
+            has_new_start = earlier_start.is_some();
+            if has_new_start && counters.were_reset_since(earlier_counters) {
+                return ProcessStatus::Crashed(Crash::Restarted);
+            }
+        }
+
+        if let Some(status) = self.check_ids(backend).await {
+            return status;
+        }
+
+        // During an election, a running member may look dead.
+        if self.dead_since.is_some_and(|since| now >= since + USUAL_ELECTION) {
+            return ProcessStatus::Crashed(Crash::Down);
+        }
+        self.has_unexplained_start |= has_new_start;
+        if has_new_start || member.endpoint.is_none() {
+            return ProcessStatus::InDoubt;
+        }
+        ProcessStatus::Unchanged
+    }
+
+    /// A warning if a crash of this process could have gone unnoticed.
+    pub(super) fn unchecked(&self) -> Option<Finding> {
+        let reason = if self.has_unexplained_start {
+            "its start time changed, but that may be a clock step: its counters were not reset, and its PID is unknown"
+        } else if self.ids.is_none() && self.started_at.is_none() {
+            "its client URL serves no metrics, and its PID is unknown"
+        } else {
+            return None;
+        };
+        Some(self.not_checked(reason))
+    }
+
+    fn not_checked(&self, reason: &str) -> Finding {
+        let message = format!("not checked: whether {} crashed after its start", self.job.member);
+        Finding::warning("W0514", message).detail(reason)
+    }
+
+    /// The error for a crash, with the cause that the member's host shows.
+    pub(super) async fn explain(
+        &self,
+        crash: Crash,
+        plan: &Document,
+        live: &Observation,
+        backend: &impl Backend,
+    ) -> Finding {
+        let member = &self.job.member;
+        let message = match crash {
+            Crash::Down => format!("{member} started, but is down again"),
+            Crash::Restarted => {
+                format!("{member} crashed or was restarted after it began to serve")
+            }
+        };
+
+        let report = backend.hosts().report(&self.job, live).await;
+        let mut cause: Vec<Text> = report.as_ref().map(describe_crash).unwrap_or_default();
+        if cause.is_empty() {
+            cause.push(format!("etcd's log on `{}` shows the cause", self.job.place().host).into());
+        }
+
+        let finding = Finding::error(code::CRASHED, message).details(cause);
+        with_remedies(finding, member, plan, live)
+    }
+
+    /// Compares the PIDs. `None`: the host does not show them.
+    async fn check_ids(&self, backend: &impl Backend) -> Option<ProcessStatus> {
+        let known = self.ids.as_ref()?;
+        let current = backend.hosts().process_ids(&self.job).await?;
+        Some(if current.is_empty() {
+            ProcessStatus::Crashed(Crash::Down)
+        } else if current.is_disjoint(known) {
+            ProcessStatus::Crashed(Crash::Restarted)
+        } else {
+            ProcessStatus::Unchanged
+        })
+    }
+}
+
+/// Checks one last time that each member still has its process.
+pub(super) async fn check_at_end(
+    processes: &mut BTreeMap<MemberId, ServingProcess>,
+    plan: &Document,
+    backend: &impl Backend,
+    aftermath: &mut Aftermath,
+) -> Result<(), Finding> {
+    if processes.is_empty() {
+        return Ok(());
+    }
+    let live = backend.etcd().look().await.map_err(|why| {
+        let message = "the cluster stopped answering after the last step";
+        Finding::error(code::UNSTABLE, message).with_causes(why)
+    })?;
+    // The lock is released by now, so another apply may be restarting members.
+    let is_other_apply =
+        live.last_apply.as_ref().is_some_and(|last| last.plan_id.as_str() != plan.plan_id);
+    if is_other_apply && live.apply_since(&plan.base, &plan.plan_id).is_some() {
+        return Ok(());
+    }
+
+    for member in &live.members {
+        let Some(process) = processes.get_mut(&member.id) else { continue };
+        let crash = match process.check(member, backend).await {
+            ProcessStatus::Crashed(crash) => crash,
+            ProcessStatus::InDoubt if !member.health.may_run() => Crash::Down,
+            ProcessStatus::InDoubt if member.endpoint.is_none() => {
+                aftermath.warnings.push(process.not_checked("it did not answer the final check"));
+                continue;
+            }
+            ProcessStatus::InDoubt | ProcessStatus::Unchanged => continue,
+        };
+        aftermath.standing = Some(live.standing());
+        return Err(process.explain(crash, plan, &live, backend).await);
+    }
+    Ok(())
+}
+
+/// Adds the hints for a member that has failed after it got a change.
+pub(super) fn with_remedies(
+    failure: Finding,
+    member: &Name,
+    plan: &Document,
+    live: &Observation,
+) -> Finding {
+    let mut failure = failure.help(
+        Hint::new("undo the change or fix the cause, then restart the member")
+            .run(Verb::Apply.with([Flag::restart(member)])),
+    );
+    plan.check_advice(live, std::slice::from_mut(&mut failure));
+    failure
+}

@@ -1,0 +1,232 @@
+//! Holds a run back until the members that have the change have stayed healthy for `policy.minHealthyTime`.
+//!
+//! ```text
+//! restart m1 -> watch m1 -> restart m2 -> move leadership to m1 -> watch m1 as the leader -> restart m3
+//! ```
+//!
+//! `plan/canary.rs` picks the canaries. A retry also watches every member that an earlier run has changed.
+
+use std::time::Duration;
+
+use crate::apply::Event;
+use crate::apply::operator::Operator;
+use crate::apply::run::interrupted;
+use crate::apply::run_loop::Environment as _;
+use crate::apply::session::Session;
+use crate::apply::session::changed_members::{ChangedMembers, StartedWith};
+use crate::apply::session::last_apply_record::Record;
+use crate::backend::Backend;
+use crate::base::amount::TimeSpan;
+use crate::base::finding::{Finding, code};
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, MemberId};
+use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
+use crate::plan::Step;
+use crate::plan::progress::Progress;
+use crate::plan::purpose::Purpose;
+
+/// The pause between two observations of a watch.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// A member that the run waits for.
+#[derive(Debug)]
+pub(super) struct Watch {
+    member: LiveMember,
+    kind: WatchKind,
+    healthy_for: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WatchKind {
+    Canary,
+    Leader,
+    /// It does not answer, and may have crashed.
+    Unanswered,
+}
+
+/// The timing of the watches before one step.
+#[derive(Debug, Default)]
+pub(super) struct WatchTimer {
+    /// When the current pause began, until the observation after it.
+    pause_began: Option<Duration>,
+    /// The time that they have taken.
+    spent: Duration,
+    /// The last watch that the operator was told about.
+    announced: Option<(MemberId, WatchKind)>,
+}
+
+/// Decides which members the next action waits for. It does no I/O.
+pub(super) struct CanaryGate<'a, 'p> {
+    pub progress: &'a Progress<'p>,
+    pub changed: &'a ChangedMembers,
+    pub steps_done: usize,
+    /// Absent at the end of the run.
+    pub action: Option<&'a Action>,
+}
+
+impl<'a> CanaryGate<'a, '_> {
+    /// A member that has the change, and must be tracked before the action may follow.
+    pub(super) fn untracked_member(&self) -> Option<&'a LiveMember> {
+        if !self.spreads_change(self.action?) {
+            return None;
+        }
+        self.other_members().find(|member| {
+            !self.changed.tracked.contains_key(&member.id) && self.has_the_change(member)
+        })
+    }
+
+    /// The watch that is due, if there is one.
+    pub(super) fn next_watch(&self) -> Option<Watch> {
+        let plan = self.progress.plan;
+        if self.changed.tracked.is_empty()
+            || self.action.is_some_and(|action| !self.spreads_change(action))
+        {
+            return None;
+        }
+
+        let canaries = plan.canaries();
+        let may_wait = !plan.min_healthy_time().is_zero();
+        let has_rolling_start = plan.rolling_starts().any(|start| start.id > self.steps_done);
+        let mut watches = Vec::new();
+        for member in self.other_members() {
+            let Some(tracked) = self.changed.tracked.get(&member.id) else { continue };
+            let watch = |kind, healthy_for| Watch { member: member.clone(), kind, healthy_for };
+
+            let is_canary = canaries.iter().any(|start| {
+                start.action.member == plan.name(member)
+                    && (self.action.is_some() || !plan.is_repair(start))
+            });
+            let is_retried = has_rolling_start && self.changed.inherited.contains_key(&member.id);
+            let must_lead = self.action.is_some()
+                && self.progress.seen.leads(member)
+                && (is_retried || !canaries.is_empty());
+
+            if member.endpoint.is_none() {
+                return Some(watch(WatchKind::Unanswered, Duration::ZERO));
+            } else if may_wait && must_lead && !tracked.healthy_as_leader.has_passed {
+                watches.push(watch(WatchKind::Leader, tracked.healthy_as_leader.length));
+            } else if may_wait && (is_canary || is_retried) && !tracked.healthy.has_passed {
+                watches.push(watch(WatchKind::Canary, tracked.healthy.length));
+            }
+        }
+        // All clocks run at once, so the one with the most time left is shown.
+        watches.into_iter().min_by_key(|watch| watch.healthy_for)
+    }
+
+    /// Whether an action begins to change or remove another member, and is not a repair.
+    fn spreads_change(&self, action: &Action) -> bool {
+        let (plan, op) = (self.progress.plan, action.op());
+        let Some(step) = plan.steps.get(self.steps_done) else { return false };
+        if plan.purpose() != Purpose::Change {
+            return false;
+        }
+        let Some(member) = self.progress.member(action) else {
+            return matches!(op, Op::AddLearner { .. }) && !plan.is_repair(step);
+        };
+        if member.health == Health::Unstarted {
+            return op.starts() && !plan.is_repair(step);
+        }
+
+        // One slow answer must not turn the restart of a sound member into a repair.
+        let is_sound =
+            member.health == Health::Healthy || (member.health.may_run() && !plan.is_repair(step));
+        is_sound
+            && (op.takes_down() || matches!(op, Op::MoveLeader { .. } | Op::UpdatePeerUrls { .. }))
+    }
+
+    /// Whether a member has the change that the action would spread. A failed member must never block its own revert.
+    fn has_the_change(&self, member: &LiveMember) -> bool {
+        let plan = self.progress.plan;
+        let name = plan.name(member);
+        let is_done = |step: &Step| step.id <= self.steps_done;
+        let Some(started_with) = self.changed.inherited.get(&member.id) else {
+            return plan.steps_of(&name).any(|step| is_done(step) && step.op().starts());
+        };
+
+        let target = self.action.and_then(|action| self.progress.member(action));
+        let target_started_with = target.and_then(|target| self.changed.inherited.get(&target.id));
+        if target_started_with == Some(&StartedWith::OtherFile)
+            || member.health == Health::Unstarted
+        {
+            return false;
+        }
+
+        let pending = plan
+            .steps_of(&name)
+            .find(|step| !is_done(step) && (step.op().starts() || step.op() == Op::Remove));
+        let is_same_file = *started_with == StartedWith::SameFile;
+        match pending {
+            None => is_same_file || plan.rolling_starts().next().is_some(),
+            // Any other pending step may be the member's revert or repair.
+            Some(step) => {
+                is_same_file
+                    && target_started_with.is_none()
+                    && step.op().restarts()
+                    && !plan.is_repair(step)
+            }
+        }
+    }
+
+    fn other_members(&self) -> impl Iterator<Item = &'a LiveMember> {
+        let target = self.action.and_then(|action| self.progress.member(action)).map(|it| it.id);
+        self.progress.seen.members.iter().filter(move |member| Some(member.id) != target)
+    }
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Pauses until the next observation of a watch.
+    pub(super) async fn watch(
+        &mut self,
+        Watch { member, kind, healthy_for }: Watch,
+    ) -> Result<(), Finding> {
+        if *self.limits.interrupts.borrow() > 0 {
+            return Err(interrupted());
+        }
+
+        let required = TimeSpan(self.plan.min_healthy_time());
+        if self.chores.watch_timer.spent.saturating_sub(healthy_for) > self.limits.step_timeout {
+            let failure = Finding::error(
+                code::UNSTABLE,
+                format!("{member} did not stay healthy after its start"),
+            )
+            .details(member.reason.clone())
+            .detail(format!("waited for {}", TimeSpan::rounded(self.chores.watch_timer.spent)));
+            return Err(self.fail_member(&member, failure));
+        }
+
+        let role = if kind == WatchKind::Leader { " as the leader" } else { "" };
+        let watch = (member.id, kind);
+        if kind != WatchKind::Unanswered
+            && self.chores.watch_timer.announced.replace(watch) != Some(watch)
+        {
+            self.show_and_journal(format!("watching {member}{role} for {required}"))?;
+            // This spares the member a second restart if the run is killed now. The next action reports a failure.
+            if matches!(self.record.status, Record::Written(_)) {
+                let _ = self.record_intent().await;
+            }
+        }
+
+        let left = required.0.saturating_sub(healthy_for);
+        let status = if member.health == Health::Healthy {
+            format!("{}s left", left.as_millis().div_ceil(1000))
+        } else {
+            format!("it is {}", member.health)
+        };
+        let countdown =
+            Finding::not_yet(code::UNSTABLE, format!("Watching {member}{role}: {status}"));
+        self.operator.show(Event::Wait(&[countdown]));
+
+        self.chores.watch_timer.pause_began = Some(self.now());
+        self.rest(INTERVAL).await;
+        Ok(())
+    }
+
+    /// Counts the pause and the observation that has just followed it towards the watch, and not towards `--timeout`.
+    pub(super) fn count_watch_time(&mut self) {
+        let Some(began) = self.chores.watch_timer.pause_began.take() else { return };
+        let took = self.now().saturating_sub(began);
+        self.chores.watch_timer.spent += took;
+        self.limits.deadline.extend(took);
+    }
+}

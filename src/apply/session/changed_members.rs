@@ -1,0 +1,174 @@
+//! Tracks the members that have the change: whether each keeps its process, stays healthy and accepts writes.
+//! `canaries.rs` decides which of them an action waits for.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::apply::crashes::{ProcessStatus, ServingProcess, with_remedies};
+use crate::apply::operator::Operator;
+use crate::apply::run::FailedMember;
+use crate::apply::run_loop::Environment as _;
+use crate::apply::session::Session;
+use crate::apply::session::write_check::WriteCheck;
+use crate::backend::Backend;
+use crate::base::finding::Finding;
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, MemberId, Name};
+use crate::cluster::observation::LiveMember;
+use crate::plan::job::Job;
+
+/// What a run knows about the members that have the change.
+#[derive(Debug, Default)]
+pub(super) struct ChangedMembers {
+    /// The members that unfinished earlier runs have started, and that this run has not touched.
+    pub inherited: BTreeMap<MemberId, StartedWith>,
+    /// The starts that this run has sent, until their members serve.
+    pub starting: Vec<Action>,
+    pub tracked: BTreeMap<MemberId, TrackedMember>,
+    /// The first member that crashed or rejected a write.
+    pub failed: Option<FailedMember>,
+}
+
+/// Which topology file an earlier run has started a member with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StartedWith {
+    SameFile,
+    OtherFile,
+}
+
+/// A member that must keep its process until the run ends.
+#[derive(Debug)]
+pub(super) struct TrackedMember {
+    pub process: ServingProcess,
+    pub write_check: WriteCheck,
+    pub healthy: Streak,
+    pub healthy_as_leader: Streak,
+}
+
+/// How long a condition has held without a break.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Streak {
+    since: Option<Duration>,
+    pub length: Duration,
+    /// Whether it has once lasted for `policy.minHealthyTime`.
+    pub has_passed: bool,
+}
+
+impl Streak {
+    /// Counts an observation that took from `began` to `ended`. Only the time between two observations is certain.
+    fn record(&mut self, holds: bool, began: Duration, ended: Duration, required: Duration) {
+        self.since = if holds { self.since.or(Some(ended)) } else { None };
+        self.length = self.since.map(|since| began.saturating_sub(since)).unwrap_or_default();
+        self.has_passed |= holds && self.length >= required;
+    }
+}
+
+impl ChangedMembers {
+    pub(super) fn has_failed(&self, member: &Name) -> bool {
+        self.failed.as_ref().is_some_and(|failed| failed.name == *member)
+    }
+
+    /// Restarts a member's clocks, because only now does it get its real load.
+    pub(super) fn restart_clocks(&mut self, member: MemberId) {
+        if let Some(tracked) = self.tracked.get_mut(&member) {
+            (tracked.healthy, tracked.healthy_as_leader) = Default::default();
+        }
+    }
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Stops tracking the member of an action that ends its process, and expects the new process of a start.
+    pub(super) fn expect_effect_on_process(&mut self, action: &Action) {
+        let Some(id) = self.progress.member(action).map(|member| member.id) else { return };
+        let (changed, op) = (&mut self.chores.changed, action.op());
+        if op.is_upkeep() || self.plan.is_recovery() {
+            return;
+        }
+
+        changed.restart_clocks(id);
+        if op.takes_down() || op.starts() {
+            changed.tracked.remove(&id);
+            changed.inherited.remove(&id);
+            changed.starting.retain(|start| start.member != action.member);
+        }
+        if op.starts() {
+            changed.starting.push(action.clone());
+            self.record.started.insert(id);
+        }
+    }
+
+    /// Accepts a new process for every member on the host of a hook that may install a package, and so restart etcd.
+    pub(super) fn expect_restart_by_hook(&mut self, member: MemberId, host: &str) {
+        self.record.started.insert(member);
+        self.chores.changed.tracked.retain(|_, tracked| tracked.process.job.place().host != host);
+    }
+
+    /// Begins to track a member in the process that the last observation showed.
+    pub(super) async fn track(&mut self, member: &LiveMember) {
+        let (plan, live) = (self.plan, &self.progress.seen);
+        let name = plan.name(member);
+        let start = plan.steps_of(&name).find(|step| step.op().starts());
+        let job = start
+            .and_then(|start| Job::for_step(plan, start, live))
+            .unwrap_or_else(|| Job::start_of(plan, None, member, live));
+
+        let process = ServingProcess::identify(job, member, self.backend).await;
+        let (write_check, healthy, healthy_as_leader) = Default::default();
+        let tracked = TrackedMember { process, write_check, healthy, healthy_as_leader };
+        self.chores.changed.tracked.insert(member.id, tracked);
+    }
+
+    /// Updates the tracked members from the observation that `began` at this time.
+    pub(super) async fn check_changed_members(&mut self, began: Duration, was_answered: bool) {
+        // A later apply may have restarted members on purpose. The run ends as stale anyway.
+        if self.progress.seen.apply_since(&self.plan.base, &self.plan.plan_id).is_some() {
+            return;
+        }
+        self.track_new_processes().await;
+
+        let (live, now, required) = (&self.progress.seen, self.now(), self.plan.min_healthy_time());
+        let changed = &mut self.chores.changed;
+        for member in &live.members {
+            let Some(tracked) = changed.tracked.get_mut(&member.id) else { continue };
+            let status = tracked.process.check(member, self.backend).await;
+            if let ProcessStatus::Crashed(crash) = status
+                && changed.failed.is_none()
+            {
+                let why = tracked.process.explain(crash, self.plan, live, self.backend).await;
+                changed.failed = Some(FailedMember { name: self.plan.name(member), why });
+            }
+
+            let is_healthy = was_answered
+                && status == ProcessStatus::Unchanged
+                && member.health == Health::Healthy;
+            tracked.healthy.record(is_healthy, began, now, required);
+            tracked.healthy_as_leader.record(
+                is_healthy && live.leads(member),
+                began,
+                now,
+                required,
+            );
+        }
+    }
+
+    /// Records that a member has failed, and returns the error that ends the run.
+    pub(super) fn fail_member(&mut self, member: &LiveMember, why: Finding) -> Finding {
+        let name = self.plan.name(member);
+        let why = with_remedies(why, &name, self.plan, &self.progress.seen);
+        self.chores.changed.failed = Some(FailedMember { name, why: why.clone() });
+        why
+    }
+
+    async fn track_new_processes(&mut self) {
+        for start in self.chores.changed.starting.clone() {
+            if self.progress.done.contains(&start)
+                && let Some(member) = self.progress.member(&start).cloned()
+                && member.health == Health::Healthy
+                && self.progress.cluster().satisfies(&start)
+            {
+                self.chores.changed.starting.retain(|other| *other != start);
+                self.track(&member).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! Why a member that served has lost its process.
+
+use super::last_words::describe_last_exit;
+use super::log_patterns::cause_in;
+use crate::base::text::Text;
+use crate::evidence::hosts::HostReport;
+use crate::plan::start_obstacles::Cause;
+
+/// Says how the process ended, and what it logged last. Empty if the host does not show that.
+pub(crate) fn describe_crash(report: &HostReport) -> Vec<Text> {
+    let (Ok(facts), Some(last)) = (report.site.facts(), &report.last_start) else {
+        return Vec::new();
+    };
+    if !last.state.has_ended() {
+        return Vec::new();
+    }
+
+    // The warnings of a process that was killed are not why it ended.
+    let logged = cause_in(&last.log).map_or(Cause::Unknown, |(cause, _)| cause);
+    let cause = if last.log.is_fatal { logged } else { Cause::Killed };
+    let lines = describe_last_exit(facts, last, cause);
+    lines.iter().map(|line| format!("`{}`: {line}", report.site.host).into()).collect()
+}

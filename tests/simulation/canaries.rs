@@ -1,0 +1,84 @@
+//! Which members a run watches, and what happens after one has failed.
+
+use crate::guards::last_output;
+
+fn watches(story: &str) -> Vec<String> {
+    let printed = last_output(story);
+    assert!(printed.ends_with("exit code 0"), "{printed}");
+    printed
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("watching "))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// No file here has the poison, which only gives the life the default `minHealthyTime`.
+const CLUSTER: &str = "cluster m1 m2 m3 version=3.6 poison=setting/crashes/5";
+
+#[test]
+fn a_rolling_restart_watches_the_first_member_and_the_new_leader() {
+    assert_eq!(
+        watches(&format!("{CLUSTER}\napply --restart all")),
+        ["m2 for 10s", "m2 as the leader for 10s"]
+    );
+    assert_eq!(watches(&format!("{CLUSTER}\napply --restart m3")), ["m3 for 10s"]);
+}
+
+#[test]
+fn of_several_joins_only_the_first_is_watched() {
+    assert_eq!(
+        watches(&format!("{CLUSTER}\nfile m1 m2 m3 m4 m5 version=3.6\napply")),
+        ["m4 for 10s"]
+    );
+}
+
+#[test]
+fn repairs_bootstraps_and_single_replacements_do_not_wait() {
+    for lines in [
+        "crash 2\napply --restart m2",
+        "crash 2\ncrash 3\napply --restart all",
+        "apply --replace m2",
+        "erase\napply --bootstrap",
+        "file m1 m2 m3 m4 m5 version=3.6\napply\nvanish 4\nvanish 5\nfile m1 m2 m3 m6 m7 version=3.6\napply",
+    ] {
+        assert_eq!(watches(&format!("{CLUSTER}\n{lines}")), [""; 0], "{lines}");
+    }
+}
+
+#[test]
+fn a_retry_watches_the_member_that_an_earlier_run_restarted() {
+    let watched =
+        watches(&format!("{CLUSTER}\napply --restart all --until 1\napply --restart all"));
+    assert_eq!(watched, ["m2 for 10s", "m2 as the leader for 10s"]);
+}
+
+#[test]
+fn a_failed_canary_is_started_once_and_can_be_reverted() {
+    for (symptom, code) in [("crashes", "E0456"), ("loops", "E0456"), ("rejects-writes", "E0457")] {
+        let bad = format!(
+            "cluster m1 m2 m3 version=3.6 policy=syncSettings hooks=drain poison=setting/{symptom}/8\n\
+             apply\nfile m1 m2 m3 version=3.6 heartbeat=166\napply"
+        );
+        let printed = last_output(&bad);
+        let restarts = printed.lines().filter(|line| line.trim().starts_with("restart m"));
+        assert!(printed.contains(code) && restarts.count() == 1, "{printed}");
+
+        for mishap in ["", " ! kill after afterStart 1\nstatus\nstatus"] {
+            let printed = last_output(&format!("{bad}{mishap}\nfile m1 m2 m3 version=3.6\napply"));
+            assert!(
+                printed.contains("plan: restart m") && printed.ends_with("exit code 0"),
+                "{printed}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_crash_after_the_last_step_fails_the_run() {
+    for fault in ["crash", "reboot"] {
+        let printed = last_output(&format!(
+            "cluster m1 m2 m3 version=3.6\ncrash 2\napply --restart m2 ! {fault} 2 after write 2"
+        ));
+        assert!(printed.contains("E0456") && !printed.ends_with("exit code 0"), "{printed}");
+    }
+}
