@@ -3,6 +3,7 @@
 //! ```sh
 //! cargo bench --bench everyday                          # as root
 //! RTT_MS="0 150" ROUNDS=3 cargo bench --bench everyday  # with these round-trip times to the hosts
+//! MIN_HEALTHY_TIME=10s cargo bench --bench everyday     # with the default wait for canaries, which the script lacks
 //! ```
 //!
 //! `everyday.sh` has both ways of doing each job. They take turns, and their logins are timed too. There are no pass or

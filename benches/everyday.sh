@@ -49,6 +49,7 @@ apiVersion: etcdplan/v1
 cluster: { name: bed }
 connect: { caFile: ca.crt, certFile: client.crt, keyFile: client.key }
 driver: { kind: ssh, ssh: { configFile: ssh/config } }
+policy: { minHealthyTime: ${MIN_HEALTHY_TIME:-0s} }
 host: { env: { ETCD_SNAPSHOT_COUNT: "$value" } }
 members:
 END

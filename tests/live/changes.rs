@@ -48,7 +48,7 @@ impl Stage {
              connect: {{ endpoints: [{}] }}\n\
              driver: {{ kind: process, process: {{ etcd: \"{}\", root: hosts }} }}\n\
              host: {{ env: {{ ETCD_UNSAFE_NO_FSYNC: \"true\" }} }}\n\
-             policy: {{ allowEvenVoters: true, wipeRemoved: true }}\nmembers:\n{members}",
+             policy: {{ allowEvenVoters: true, wipeRemoved: true, minHealthyTime: 0s }}\nmembers:\n{members}",
             self.endpoints().join(", "),
             self.servers.program.path("etcd").display(),
         );

@@ -17,6 +17,7 @@ mod access;
 mod advice;
 mod backups;
 mod calls;
+mod canaries;
 mod certificates;
 mod changes;
 mod commands;

@@ -18,7 +18,8 @@ fn sandbox(network: Network) -> Desk {
     let desk = Desk::on(network, &Program::all().pop().unwrap());
     desk.start_sandbox(3);
     let file = desk.folder.path().join("sandbox/topology.yaml");
-    fs::write(&file, fs::read_to_string(&file).unwrap().replace(", syncSettings: true", ""))
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.replace(", syncSettings: true", "").replace(", minHealthyTime: 1s", ""))
         .unwrap();
     desk
 }

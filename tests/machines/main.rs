@@ -15,6 +15,7 @@
 
 mod ansible;
 mod apiserver;
+mod canaries;
 mod certificates;
 mod claims;
 mod container_refusals;
@@ -215,6 +216,18 @@ const STORIES: &[Story] = &[
         by_name: &[],
     },
     Story {
+        name: "crashing-canary",
+        run: canaries::a_crash_stops_the_run,
+        by_default: &[COMPOSE],
+        by_name: &[DEBIAN, STATIC_PODS],
+    },
+    Story {
+        name: "good-changes",
+        run: canaries::good_changes_raise_no_alarm,
+        by_default: &[],
+        by_name: &[DEBIAN],
+    },
+    Story {
         name: "slow-stop",
         run: starts::a_slow_stop_is_waited_for,
         by_default: &[],
@@ -349,7 +362,7 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
     if name.starts_with("ansible::") {
         ansible::install();
     }
-    let bed = if name.starts_with("upgrades::") {
+    let bed = if name.starts_with("upgrades::") || name.starts_with("good-changes::") {
         Bed::boot_with(&folder, layout.name, Some(&upgrades::first_etcd()))
     } else if name.starts_with("downgrades::") {
         Bed::boot_with(&folder, layout.name, Some(&downgrades::first_etcd()))

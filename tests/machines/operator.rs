@@ -51,14 +51,17 @@ pub(crate) fn adopt_with(ssh_config: &Path) {
     fs::write(desk().join(TOPOLOGY), file).unwrap();
 }
 
-/// Returns the file, as `adopt` has written it.
+/// Returns the file, as `adopt` has written it, but without the wait for canaries.
 pub(crate) fn adopt_with_policies(ssh_config: &Path) -> String {
     install();
     let line = format!("adopt --hosts --name bed -o {TOPOLOGY} --endpoints {}", endpoint(1));
     let mut command = command(&line);
     with_certificates(command.arg("--ssh-config").arg(ssh_config));
     Run::spawn(&line, command).finish().expect(0);
-    fs::read_to_string(desk().join(TOPOLOGY)).unwrap()
+    let file = fs::read_to_string(desk().join(TOPOLOGY)).unwrap();
+    let file = file.replace("policy:\n", "policy:\n  minHealthyTime: 0s\n");
+    fs::write(desk().join(TOPOLOGY), &file).unwrap();
+    file
 }
 
 /// Puts the operator on a network that reaches only h5, without a topology file.

@@ -47,9 +47,11 @@ pub(crate) fn a_rolling_restart_stops_in_time(_: &Layout) {
         write(1, "/etc/systemd/system/etcd.service.d/trial.conf", &format!("[Service]\n{line}\n"));
     };
 
+    operator::edit(|file| file["policy"]["minHealthyTime"] = "1m".into());
     add_to_unit("Restart=no\nRuntimeMaxSec=2");
     apply("--restart all --step-timeout 10s", 5).mentions(&["h1"]);
     assert_eq!([2, 3].map(process), others);
+    operator::edit(|file| file["policy"]["minHealthyTime"] = "0s".into());
     add_to_unit("");
     bed::run(1, "systemctl daemon-reload; systemctl restart etcd");
 

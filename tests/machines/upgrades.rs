@@ -97,7 +97,7 @@ pub(crate) fn pin(etcd: &Program) {
 }
 
 /// Replaces the program, and restarts nothing.
-fn install(etcd: &Program) {
+pub(crate) fn install(etcd: &Program) {
     let script = r#"to=$(PATH=/usr/local/bin:$PATH command -v etcd) && cat >"$to.new" && chmod 755 "$to.new" && mv "$to.new" "$to""#;
     for host in HOSTS {
         bed::run_with_input(host, script, &etcd.path("etcd"));
