@@ -14,6 +14,7 @@ use crate::base::help::{Flag, Hint, Verb};
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::diagnosis::outage::describe_crash;
 use crate::evidence::process::{ProcessCounters, ProcessIds};
 use crate::plan::document::Document;
@@ -201,6 +202,12 @@ pub(super) fn with_remedies(
     plan: &Document,
     live: &Observation,
 ) -> Finding {
+    // No restart can be planned during an election, and that of a running member would come after all joins.
+    let is_down = live.members.iter().any(|it| plan.name(it) == *member && !it.health.may_run());
+    if live.leader.is_none() || (!is_down && plan.has_step(Op::changes_members)) {
+        return failure.help("undo the change, or fix the cause and restart etcd on that host, then apply the file again");
+    }
+
     let mut failure = failure.help(
         Hint::new("undo the change or fix the cause, then restart the member")
             .run(Verb::Apply.with([Flag::restart(member)])),

@@ -10,7 +10,7 @@ use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
 use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::keys::last_apply::{self, ApplyState};
-use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _};
+use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _, WriteError};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
@@ -20,6 +20,7 @@ use crate::cluster::quorum::Standing;
 use crate::etcd::LockAttempt;
 use crate::etcd::lock::key_unavailable;
 use crate::evidence::databases::{may_be_full, nearly_full};
+use crate::evidence::intent::LAST_APPLY_KEY;
 use crate::gather::look::look;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
@@ -290,6 +291,12 @@ pub async fn end_without_run(
     if !is_healthy(plan, &plan.base) {
         return Some(Exit::Refused);
     }
+    if matches!(task, Some(Task::Change(_)))
+        && let Some(rejection) = Box::pin(find_rejected_write(&plan.base, &**cluster)).await
+    {
+        say(rejection);
+        return Some(Exit::Refused);
+    }
     if expected.is_some_and(|id| id != plan.scope().id()) {
         say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
     }
@@ -314,6 +321,21 @@ pub async fn end_without_run(
         say(format!("{result}: {}", why.message.as_str()).into());
     }
     Some(Exit::Done)
+}
+
+/// Repeats the write check on the members with an unfinished change. If it failed after the last step, the retry has no steps.
+async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<Text> {
+    let change = last_apply::change(cluster, live).await.ok()??;
+    for member in live.voters().filter(|member| change.unfinished_start(member).is_some()) {
+        if let Some(endpoint) = &member.endpoint
+            && let Err(WriteError::Rejected(why)) =
+                cluster.rewrite_key_through(endpoint, LAST_APPLY_KEY).await
+        {
+            let code = code::REJECTS_WRITES;
+            return Some(format!("But {member} still rejects writes: {why}  [{code}]").into());
+        }
+    }
+    None
 }
 
 /// A plan without steps counts as a success only if the cluster is healthy.

@@ -207,7 +207,8 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
     }
 
     async fn get_ready_to_end(&mut self) -> Result<AfterChores, Finding> {
-        if self.chores.changed.tracked.is_empty() {
+        let changed = &self.chores.changed;
+        if self.plan.is_recovery() || (changed.tracked.is_empty() && changed.inherited.is_empty()) {
             return Ok(AfterChores::Ready);
         }
         self.do_chores(RunPhase::BeforeSuccess).await

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::text::Text;
 use crate::cluster::member::MemberId;
+use crate::cluster::observation::LiveMember;
 
 /// A part of the record of the last apply. Upkeep and recoveries leave it as it is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,12 +21,29 @@ pub struct LastChange {
     pub finished: bool,
     /// The members that were down before the first attempt at that topology.
     pub down_before: BTreeSet<MemberId>,
-    /// The members that were started since the previous change finished, each with the digest of the topology that it got.
+    /// The members that were started since the previous change finished. Each is recorded before its start.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub started: BTreeMap<MemberId, String>,
+    pub started: BTreeMap<MemberId, RecordedStart>,
+}
+
+/// A start that an apply has begun, and that may or may not have happened.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordedStart {
+    /// The digest of the topology that the member was last started with.
+    pub(crate) topology: String,
+    /// The start time of the process from before the change. A member that still has it is unchanged.
+    pub(crate) old_process: Option<u64>,
 }
 
 impl LastChange {
+    /// The start by which a member may have got this change, unless the change has finished.
+    pub(crate) fn unfinished_start(&self, member: &LiveMember) -> Option<&RecordedStart> {
+        let start = self.started.get(&member.id)?;
+        let is_unchanged = member.started_at.is_some() && member.started_at == start.old_process;
+        (!self.finished && !is_unchanged).then_some(start)
+    }
+
     /// A short word that differs whenever an apply has begun or finished.
     pub fn stamp(last: Option<&Self>) -> String {
         let Some(Self { plan_id, finished, .. }) = last else { return "none".to_owned() };

@@ -39,14 +39,14 @@ impl Document {
 
     /// The start of the first member to get each distinct change. Empty if the plan does not wait for canaries.
     pub(crate) fn canaries(&self) -> Vec<&Step> {
-        let rolling: Vec<_> = self.rolling_starts().collect();
-        if rolling.len() < 2 && !rolling.iter().any(|step| step.op().restarts()) {
+        let starts: Vec<_> = self.steps.iter().filter(|step| step.op().starts()).collect();
+        if !self.rolling_starts().any(|step| step.op().restarts() || starts.len() > 1) {
             return Vec::new();
         }
 
         let mut canaries = Vec::new();
         let mut tried = Vec::<BTreeSet<StartChange>>::new();
-        for start in self.steps.iter().filter(|step| step.op().starts()) {
+        for start in starts {
             let changes = self.changes_by(start);
             if !tried.iter().any(|earlier| earlier.is_superset(&changes)) {
                 tried.push(changes);

@@ -13,7 +13,7 @@ use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
-use crate::evidence::last_change::LastChange;
+use crate::evidence::last_change::{LastChange, RecordedStart};
 use crate::evidence::reviewed_scope::Scope;
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
@@ -94,7 +94,11 @@ impl Document {
 
         let unfinished = earlier.filter(|last| !last.finished);
         let mut started = unfinished.map(|last| last.started.clone()).unwrap_or_default();
-        started.extend(started_now.iter().map(|member| (*member, topology.clone())));
+        for member in started_now {
+            let planned = self.base.member(*member).and_then(|member| member.started_at);
+            let old_process = started.get(member).map_or(planned, |earlier| earlier.old_process);
+            started.insert(*member, RecordedStart { topology: topology.clone(), old_process });
+        }
         Some(LastChange { plan_id: self.plan_id.clone(), topology, finished, down_before, started })
     }
 

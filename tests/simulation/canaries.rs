@@ -82,3 +82,15 @@ fn a_crash_after_the_last_step_fails_the_run() {
         assert!(printed.contains("E0456") && !printed.ends_with("exit code 0"), "{printed}");
     }
 }
+
+#[test]
+fn a_retry_without_steps_still_reports_rejected_writes() {
+    for hooks in ["", " hooks=drain"] {
+        let printed = last_output(&format!(
+            "cluster m1 m2 m3 version=3.6 poison=setting/rejects-writes/0{hooks}\n\
+             file m1 m2 m3 m4 version=3.6 heartbeat=166\napply\napply"
+        ));
+        assert!(printed.contains("E0457") && !printed.ends_with("exit code 0"), "{printed}");
+        assert!(!printed.contains("running the `afterStart` hook"), "{printed}");
+    }
+}

@@ -66,14 +66,21 @@ pub(super) struct CanaryGate<'a, 'p> {
 }
 
 impl<'a> CanaryGate<'a, '_> {
-    /// A member that has the change, and must be tracked before the action may follow.
+    /// A member that has the change, and must be tracked before the run goes on or reports success.
     pub(super) fn untracked_member(&self) -> Option<&'a LiveMember> {
-        if !self.spreads_change(self.action?) {
-            return None;
+        let mut untracked =
+            self.other_members().filter(|member| !self.changed.tracked.contains_key(&member.id));
+        match self.action {
+            Some(action) if self.spreads_change(action) => {
+                untracked.find(|member| self.must_pass_before(member, action))
+            }
+            None if self.progress.plan.purpose() == Purpose::Change => untracked.find(|member| {
+                self.started_with(member) == Some(StartedWith::SameFile)
+                    && member.health == Health::Healthy
+                    && self.pending_step(member).is_none()
+            }),
+            Some(_) | None => None,
         }
-        self.other_members().find(|member| {
-            !self.changed.tracked.contains_key(&member.id) && self.has_the_change(member)
-        })
     }
 
     /// The watch that is due, if there is one.
@@ -135,37 +142,52 @@ impl<'a> CanaryGate<'a, '_> {
             && (op.takes_down() || matches!(op, Op::MoveLeader { .. } | Op::UpdatePeerUrls { .. }))
     }
 
-    /// Whether a member has the change that the action would spread. A failed member must never block its own revert.
-    fn has_the_change(&self, member: &LiveMember) -> bool {
+    /// Whether a member has the change that an action would spread. A failed member must not block a revert or repair.
+    fn must_pass_before(&self, member: &LiveMember, action: &Action) -> bool {
         let plan = self.progress.plan;
-        let name = plan.name(member);
-        let is_done = |step: &Step| step.id <= self.steps_done;
-        let Some(started_with) = self.changed.inherited.get(&member.id) else {
-            return plan.steps_of(&name).any(|step| is_done(step) && step.op().starts());
+        let Some(started_with) = self.started_with(member) else {
+            // An alarm may have kept its start from being recorded.
+            let name = plan.name(member);
+            return plan
+                .steps_of(&name)
+                .any(|step| step.id <= self.steps_done && step.op().starts());
         };
-
-        let target = self.action.and_then(|action| self.progress.member(action));
-        let target_started_with = target.and_then(|target| self.changed.inherited.get(&target.id));
-        if target_started_with == Some(&StartedWith::OtherFile)
-            || member.health == Health::Unstarted
-        {
+        if member.health == Health::Unstarted {
             return false;
         }
 
-        let pending = plan
-            .steps_of(&name)
-            .find(|step| !is_done(step) && (step.op().starts() || step.op() == Op::Remove));
-        let is_same_file = *started_with == StartedWith::SameFile;
-        match pending {
-            None => is_same_file || plan.rolling_starts().next().is_some(),
-            // Any other pending step may be the member's revert or repair.
-            Some(step) => {
-                is_same_file
-                    && target_started_with.is_none()
-                    && step.op().restarts()
-                    && !plan.is_repair(step)
+        let is_same_file = started_with == StartedWith::SameFile;
+        let target =
+            self.progress.member(action).filter(|target| target.health != Health::Unstarted);
+        match (target.and_then(|target| self.started_with(target)), self.pending_step(member)) {
+            // The target has this change already, so nothing spreads.
+            (Some(StartedWith::SameFile), _) => false,
+            // This may be the target's revert, which waits only for the members that have been reverted.
+            (Some(StartedWith::OtherFile), pending) => is_same_file && pending.is_none(),
+            (None, None) => is_same_file || plan.rolling_starts().next().is_some(),
+            (None, Some(pending)) => {
+                // A revert has no new settings for a member that the change has not reached.
+                let has_new_settings = plan
+                    .steps_of(&action.member)
+                    .any(|step| step.op().restarts() && !plan.changed_settings(step).is_empty());
+                pending.op().restarts()
+                    && !plan.is_repair(pending)
+                    && (is_same_file || has_new_settings)
             }
         }
+    }
+
+    fn started_with(&self, member: &LiveMember) -> Option<StartedWith> {
+        self.changed.inherited.get(&member.id).copied()
+    }
+
+    /// The step that is still to start or remove a member.
+    fn pending_step(&self, member: &LiveMember) -> Option<&Step> {
+        let (plan, name) = (self.progress.plan, self.progress.plan.name(member));
+        let mut pending = plan.steps.iter().skip(self.steps_done);
+        pending.find(|step| {
+            step.action.member == name && (step.op().starts() || step.op() == Op::Remove)
+        })
     }
 
     fn other_members(&self) -> impl Iterator<Item = &'a LiveMember> {

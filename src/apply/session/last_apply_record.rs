@@ -134,11 +134,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         own: &Intent,
         seen: &Observation,
     ) {
-        let unfinished = self.record.earlier_change.as_ref().filter(|change| !change.finished);
+        let change = self.record.earlier_change.as_ref();
         for member in &seen.members {
-            let is_same_file = match (unfinished.and_then(|it| it.started.get(&member.id)), earlier)
-            {
-                (Some(topology), _) => *topology == self.plan.scope().file,
+            let is_same_file = match (change.and_then(|it| it.unfinished_start(member)), earlier) {
+                (Some(start), _) => start.topology == self.plan.scope().file,
                 // Releases before 0.6 record only their restarts.
                 (None, Some(intent)) if intent.has_restarted(member.id) => {
                     intent.topology_digest == own.topology_digest
