@@ -8,4 +8,5 @@ policy:
   syncSettings: true # a change of host.env is planned and applied like any other
 host:
   env:
+    ETCD_AUTO_COMPACTION_MODE: periodic
     ETCD_AUTO_COMPACTION_RETENTION: 1h
