@@ -7,7 +7,6 @@
 
 mod compose;
 mod config_file;
-mod conflicting_settings;
 mod container;
 mod disk_overlay;
 mod flag_types;
@@ -17,6 +16,7 @@ mod mistyped_settings;
 mod pod;
 mod program_names;
 mod removed_flags;
+mod rules;
 mod setting_name;
 mod setting_syntax;
 mod systemd;
@@ -34,7 +34,6 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use compose::container::Surroundings;
 pub(crate) use compose::{ComposeProject, ComposeService};
-pub(crate) use conflicting_settings::Conflict;
 pub(crate) use container::existing::ContainerCommand;
 pub(crate) use container::{ContainerSpec, Engine, Volume};
 pub(crate) use flags::of_process;
@@ -45,6 +44,7 @@ pub(crate) use pod::api_server::ApiServerPod;
 pub(crate) use pod::mount::Mount;
 pub(crate) use program_names::is_etcd;
 pub(crate) use removed_flags::Removed;
+pub(crate) use rules::{KeyAlgorithm, MemberSettings, Retention, SettingEffect, SettingProblem};
 pub(crate) use setting_name::Key;
 pub(crate) use setting_syntax::{Place, Syntax};
 pub(crate) use systemd::hardening::{Credential, Sandbox};

@@ -7,6 +7,7 @@ mod cpu;
 mod differing_settings;
 mod elections;
 mod growing_wal;
+mod harmful_settings;
 mod load;
 mod members_and_file;
 mod open_access;
@@ -28,11 +29,16 @@ use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 
 pub use growing_wal::large_wal;
+pub(crate) use harmful_settings::add_setting_problems;
 pub(crate) use load::{read_limit, read_severity};
 pub use members_and_file::members_differ;
 pub(crate) use process::unserved_connections;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
+
+/// Where the settings come from that are judged without the hosts.
+const SETTING_SOURCES: &str =
+    "these values are flags, `host.env` or defaults; etcd's environment is not visible";
 
 fn log_hint() -> Hint {
     Hint::new("find the expensive requests in etcd's log")
@@ -45,6 +51,7 @@ pub fn diagnose(seen: &Examination) -> Vec<Finding> {
     findings.extend(slow_disk::findings(seen));
     findings.extend(slow_links::slow_links(seen));
     findings.extend(process::findings(seen));
+    findings.extend(harmful_settings::findings(seen));
     findings.extend(differing_settings::findings(seen));
     findings.extend(elections::frequent_elections(seen));
     findings.extend(load::findings(seen));

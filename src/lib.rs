@@ -135,7 +135,7 @@
 //! | hosts | Will etcd run on this host? | `plan/start_obstacles.rs` |
 //! | | Does a member run where the file says? | `machines/ssh/probe/relocation.rs`, `evidence/hosts/relocation.rs` |
 //! | | Did a start get the planned settings? | `machines/verify_start.rs` |
-//! | | Do its settings fit each other? | `config/conflicting_settings.rs`; `machines/trial_start.rs` asks etcd |
+//! | | Will its settings work? | `config/rules/`; `machines/trial_start.rs` asks etcd |
 //! | | Why is a member down, and what is the remedy? | `diagnosis/outage/main_cause.rs`, `diagnosis/outage/remedy.rs` |
 //! | | Which change of members was left half done? | `diagnosis/outage/membership.rs` |
 //! | | Does data have writes that the cluster lacks? | `evidence/hosts/own_writes.rs`; `storage/histories.rs` compares |

@@ -19,7 +19,7 @@ use crate::cli::progress::{BAR, bar};
 use crate::cli::{Exit, activity, block_on, unfinished};
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
-use crate::diagnosis::{large_wal, unserved_connections};
+use crate::diagnosis::{add_setting_problems, large_wal, unserved_connections};
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
 use crate::evidence::keyspace::Keyspace;
@@ -196,6 +196,7 @@ async fn measure(
         return Ok(checkup);
     };
     traces.discount(&mut verdict);
+    add_setting_problems(&mut seen, &examined.evidence, topology);
     verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
     // A script that has never asked for the hosts keeps its exit code while all members serve.
     for risk in verdict.risks.iter_mut().filter(|_| !args.login.hosts) {

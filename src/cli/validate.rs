@@ -8,7 +8,7 @@ use crate::cli::Exit;
 use crate::cli::args::{Validate, ValidateFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
-use crate::plan::invalid_settings::conflicts_in;
+use crate::plan::invalid_settings::problems_in;
 use crate::report::{Report, diagnostics, failure, github};
 use crate::topology::Contents;
 
@@ -24,7 +24,7 @@ pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding
         let file = Text::from(read.path.display());
         let (mut verdict, mut findings) = match &read.contents {
             Ok(Contents::Cluster(wanted)) => {
-                ("valid", [wanted.warnings.clone(), conflicts_in(&wanted.topology)].concat())
+                ("valid", [wanted.warnings.clone(), problems_in(&wanted.topology)].concat())
             }
             Ok(Contents::Shared { warnings }) => ("valid as a shared file", warnings.clone()),
             Err(findings) => ("invalid", findings.clone()),

@@ -127,7 +127,7 @@ fn is_url(text: &str) -> bool {
     let has_port = |address: &str| {
         address
             .rsplit_once(':')
-            .is_some_and(|(_, port)| port.bytes().all(|digit| digit.is_ascii_digit()))
+            .is_some_and(|(_, port)| port.is_empty() || port.parse::<u16>().is_ok())
     };
     match text.trim().to_lowercase().split_once(':') {
         Some(("http" | "https", address)) => has_port(address),

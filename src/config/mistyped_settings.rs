@@ -8,7 +8,7 @@ use crate::config::removed_flags::{Removed, real_spelling};
 use crate::config::setting_name::Key;
 
 /// A wrong name or value. It never quotes the value.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mistake {
     pub problem: String,
     pub remedy: String,
@@ -98,6 +98,7 @@ mod tests {
             ("listen-metrics-urls", "unix://a", "http://10.0.0.1"),
             ("listen-metrics-urls", "http://localhost:1", "http://127.0.0.1:1,http://etcd1:1"),
             ("listen-client-http-urls", "http://${address}:1", "https://etcd1.example:1"),
+            ("listen-metrics-urls", "http://0.0.0.0:23790", "http://0.0.0.0:237900"),
             ("grpc-keepalive-timeout", "1.5s", "20"),
             ("auto-compaction-retention", "1", "1d"),
             ("listen-metrics-urls", "http://[::1]:1", "0.0.0.0:2381"),

@@ -150,6 +150,11 @@ impl Removed {
         (removed.minor <= version.minor).then_some(removed)
     }
 
+    /// Whether etcd ignores the setting as a variable or key. It exits if it lacks only the value.
+    pub(super) const fn is_ignored(&self) -> bool {
+        self.value.is_none()
+    }
+
     /// The finding for this setting. etcd exits on a removed flag, but ignores a removed variable or key. An
     /// ignored setting is reported only once: in the change from a version that has it. `runs` is the current version.
     pub(crate) fn finding(

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{listed, retention};
+use super::{SETTING_SOURCES, listed, retention};
 use crate::base::amount::{Size, age};
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint, Verb};
@@ -19,9 +19,6 @@ const CLOCK_SECONDS: u64 = 5;
 
 /// Other commands judge certificates and backups by this machine's clock, for which hours do not matter.
 const OWN_CLOCK_SECONDS: u64 = 24 * 60 * 60;
-
-const SOURCES: &str =
-    "these values are flags, `host.env` or defaults; etcd's environment is not visible";
 
 fn same_values_hint() -> Hint {
     Hint::new("give all members the same values in `host.env`")
@@ -42,7 +39,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
             Some((value, format!("{member}{doubt}")))
         });
         let finding = difference(&format!("`{name}`"), values);
-        Some(finding?.detail(SOURCES))
+        Some(finding?.detail(SETTING_SOURCES))
     });
     [early_elections(seen), quotas(seen), clocks(seen), own_clock(seen), shared_name(seen)]
         .into_iter()
@@ -98,7 +95,7 @@ fn early_elections(seen: &Examination) -> Option<Finding> {
     (patience / HEARTBEATS < interval).then(|| {
         Finding::problem("W0725", format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
             .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and an election starts after {patience} ms"))
-            .detail(SOURCES)
+            .detail(SETTING_SOURCES)
             .detail(format!("limit: {HEARTBEATS} heartbeats in an election timeout (etcd's own rule)"))
             .help(same_values_hint())
     })

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::MemberId;
+use crate::config::SettingProblem;
 use crate::evidence::histogram::Histogram;
 use crate::evidence::keyspace::Keyspace;
 use crate::evidence::speed::{Latency, Process, Reads, Speed};
@@ -28,6 +29,9 @@ pub struct Examination {
     pub(crate) own_delays: Histogram,
     /// Absent if etcdplan has never changed this cluster.
     pub(crate) last_apply: Option<ApplyState>,
+    /// What the rules found in the settings of each member whose host was read.
+    #[serde(skip)]
+    pub(crate) setting_problems: BTreeMap<MemberId, Vec<SettingProblem>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -59,12 +59,21 @@ mod tests {
         for flags in [
             "data-dir=/a wal-dir=/a log-outputs=/a key-file=/a force-new-cluster=true",
             "initial-cluster-token=a discovery-password=a discovery-user=a:b later-flag=a",
-            "heartbeat-interval=500 config-file=/a",
+            "v2-deprecation=a config-file=/a",
             "heartbeat-interval=500 election-timeout=$(TIMEOUT)",
             "listen-metrics-urls=http://user:password@a:1",
         ] {
             assert_eq!(command("etcd", &values(flags)), None, "{flags}");
         }
+    }
+
+    #[test]
+    fn the_keys_of_a_config_file_are_tried_without_that_file() {
+        let as_variable = command("etcd", &values("heartbeat-interval=500")).unwrap();
+        assert_eq!(
+            command("etcd", &values("heartbeat-interval=500 config-file=/a")),
+            Some(as_variable)
+        );
     }
 
     #[test]

@@ -1,82 +1,206 @@
-//! No member is started with a value of the file on which etcd exits, whatever the driver.
+//! Applies the rules of `config/rules.rs` to a topology file, whatever the driver.
+//!
+//! A host may add its own settings to those of the file. `start_obstacles/setting_rules.rs` judges the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Finding, code};
-use crate::config::{Conflict, Key, Mistake};
-use crate::evidence::hosts::variables;
+use crate::base::version::Version;
+use crate::config::{Key, MemberSettings, Mistake, SettingEffect, SettingProblem};
+use crate::evidence::hosts::{listeners_of, variables};
 use crate::evidence::secret_values;
 use crate::plan::document::Document;
-use crate::topology::Topology;
+use crate::plan::purpose::Purpose;
+use crate::topology::{MemberSpec, Topology};
 
-/// A conflict that a setting on the host may resolve is only a warning if the driver cannot see that setting, and no
-/// member that serves is stopped for a new value.
-pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
-    let running = plan.base.members.iter().filter_map(|member| member.version).max();
-    let version = plan.topology.cluster.version.or(running);
-    let driver = plan.topology.driver.capabilities();
-    let mut members = BTreeMap::<_, Vec<&str>>::new();
-    for entry in &plan.topology.members {
-        let starts = plan.steps_of(&entry.name).any(|step| step.op().applies_settings());
-        let mut values = variables(entry);
-        values.retain(|_, value| starts && value != secret_values::WITHHELD);
-        for mistake in
-            values.iter().filter_map(|(key, value)| Mistake::in_value(key, value, version))
-        {
-            members.entry((mistake, None)).or_default().push(&entry.name);
+/// Problems with the names of the members that have them, so that each problem is reported once.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ProblemsByMember(BTreeMap<SettingProblem, BTreeSet<String>>);
+
+impl ProblemsByMember {
+    pub(crate) fn add(&mut self, member: &str, problems: impl IntoIterator<Item = SettingProblem>) {
+        for problem in problems {
+            self.0.entry(problem).or_default().insert(member.to_owned());
         }
-        let is_at_stake = !plan.is_recovery()
-            && plan.steps_of(&entry.name).any(|step| {
-                let live = step.member_id.and_then(|id| plan.base.member(id));
-                step.op().applies_settings()
-                    && live.is_some_and(|live| live.health.may_run())
-                    && (plan.settings_base().is_none() || !plan.changed_settings(step).is_empty())
-            });
-        values.insert(Key::ADVERTISE_CLIENT_URLS, entry.client_urls.to_string());
-        for Conflict { mut mistake, assumed } in Conflict::all(&values, version) {
-            // A local process has no other settings than the file's, and the checks of a probed host see all of them.
-            let mut unseen = assumed.filter(|_| !driver.runs_locally);
-            if is_at_stake
-                && !driver.probes_hosts
-                && let Some(name) = unseen.take()
-            {
-                mistake.problem = format!(
-                    "{}; if the host sets `{name}`, repeat it in `host.env`",
-                    mistake.problem
-                );
-            }
-            if unseen.is_none() || !driver.probes_hosts {
-                members.entry((mistake, unseen)).or_default().push(&entry.name);
+    }
+
+    /// Builds one finding for each problem. `headline` gets the problem and the list of its members.
+    pub(crate) fn findings(&self, headline: fn(&SettingProblem, &str) -> Finding) -> Vec<Finding> {
+        let findings = self.0.iter().map(|(problem, members)| {
+            let members = members.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+            headline(problem, &members)
+                .detail(&problem.mistake.problem)
+                .help(&problem.mistake.remedy)
+        });
+        findings.collect()
+    }
+}
+
+/// The headline of a problem that does not refuse a plan.
+pub(crate) fn warning(problem: &SettingProblem, members: &str) -> Finding {
+    let (code, consequence) = match problem.effect {
+        SettingEffect::Exits => (code::HARMFUL_SETTING, "is likely to keep etcd from starting"),
+        SettingEffect::BlocksRequests => (code::HARMFUL_SETTING, "blocks requests"),
+        SettingEffect::Ignored => (code::IGNORED_SETTING, "has no effect"),
+        SettingEffect::EndlessRetention => {
+            (code::HARMFUL_SETTING, "effectively disables auto-compaction")
+        }
+        SettingEffect::Risky => (code::HARMFUL_SETTING, "is probably a mistake"),
+    };
+    Finding::warning(code, format!("a setting of {members} {consequence}"))
+}
+
+/// The warnings of `validate`. Loading the file has already checked the types of its values.
+pub(crate) fn problems_in(topology: &Topology) -> Vec<Finding> {
+    let (mut fatal, mut others) = (BTreeSet::new(), ProblemsByMember::default());
+    for entry in &topology.members {
+        for problem in file_problems(topology, &file_settings(entry, topology.cluster.version)) {
+            let fails =
+                matches!(problem.effect, SettingEffect::Exits | SettingEffect::BlocksRequests);
+            if fails && problem.assumed.is_none() {
+                fatal.insert(problem.mistake);
+            } else if problem.is_likely() {
+                others.add(&entry.name, [problem]);
             }
         }
     }
-    let finding = |((Mistake { problem, remedy }, unseen), names): ((_, Option<&str>), Vec<_>)| {
-        let names = names.join(", ");
-        let finding = match unseen {
-            None => Finding::refusal(
-                code::INVALID_SETTINGS,
-                format!("{names} would not start with the settings of the file"),
-            ),
-            Some(unseen) => Finding::warning(
-                "W0590",
-                format!("{names} will not start unless the host itself sets `{unseen}`"),
-            ),
-        };
-        finding.detail(problem).help(remedy)
-    };
-    members.into_iter().map(finding).collect()
+
+    let fatal = fatal
+        .into_iter()
+        .map(|mistake| Finding::warning(code::INVALID_VALUE, mistake.problem).help(mistake.remedy));
+    fatal.chain(others.findings(warning)).collect()
 }
 
-/// Warns of the settings in a file that contradict each other, whatever the hosts add to them.
-pub(crate) fn conflicts_in(topology: &Topology) -> Vec<Finding> {
-    let runs_locally = topology.driver.capabilities().runs_locally;
-    let conflicts = topology.members.iter().flat_map(|entry| {
-        let mut values = variables(entry);
-        values.retain(|_, value| value != secret_values::WITHHELD);
-        values.insert(Key::ADVERTISE_CLIENT_URLS, entry.client_urls.to_string());
-        Conflict::all(&values, topology.cluster.version)
-    });
-    let certain = conflicts.filter(|it| it.assumed.is_none() || runs_locally).map(|it| it.mistake);
-    let warning = |it: Mistake| Finding::warning(code::INVALID_VALUE, it.problem).help(it.remedy);
-    certain.collect::<BTreeSet<_>>().into_iter().map(warning).collect()
+/// Refuses the starts that would fail, and warns of those that depend on a setting which the driver cannot see.
+pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
+    PlannedStarts::judge(plan).failing.findings(|problem, members| {
+        if problem.effect == SettingEffect::BlocksRequests {
+            let message = format!("{members} would reject requests with the settings of the file");
+            return Finding::refusal(code::INEFFECTIVE_SETTINGS, message);
+        }
+        if let Some(unseen) = problem.assumed {
+            let message =
+                format!("{members} will not start unless the host itself sets `{unseen}`");
+            return Finding::warning("W0590", message);
+        }
+        let message = format!("{members} would not start with the settings of the file");
+        Finding::refusal(code::INVALID_SETTINGS, message)
+    })
+}
+
+/// Warns of the remaining problems, for a plan whose hosts were not read.
+pub(super) fn warnings(plan: &Document) -> Vec<Finding> {
+    PlannedStarts::judge(plan).tolerated.findings(warning)
+}
+
+/// The problems of the members that a plan starts with the file's settings.
+#[derive(Default)]
+struct PlannedStarts {
+    failing: ProblemsByMember,
+    tolerated: ProblemsByMember,
+}
+
+impl PlannedStarts {
+    fn judge(plan: &Document) -> Self {
+        let mut starts = Self::default();
+        for entry in &plan.topology.members {
+            if plan.steps_of(&entry.name).any(|step| step.op().applies_settings()) {
+                starts.add(plan, entry);
+            }
+        }
+        starts
+    }
+
+    fn add(&mut self, plan: &Document, entry: &MemberSpec) {
+        let running_version = plan.base.members.iter().filter_map(|member| member.version).max();
+        let version = plan.topology.cluster.version.or(running_version);
+        let settings = MemberSettings { running_version, ..file_settings(entry, version) };
+        self.failing.add(&entry.name, wrong_types(&settings));
+
+        let probes_hosts = plan.topology.driver.capabilities().probes_hosts;
+        for mut problem in file_problems(&plan.topology, &settings) {
+            let fails = match problem.effect {
+                // The checks of a probed host will see the assumed setting.
+                SettingEffect::Exits => problem.assumed.is_none() || !probes_hosts,
+                SettingEffect::BlocksRequests => is_introduced(plan, entry, &settings, &problem),
+                _ => false,
+            };
+            if !fails {
+                self.tolerated.add(&entry.name, problem.is_likely().then_some(problem));
+                continue;
+            }
+
+            // No running member is stopped in the hope that its host has the assumed setting.
+            if stops_for_new_settings(plan, entry)
+                && let Some(name) = problem.assumed.take()
+            {
+                problem.mistake.problem = format!(
+                    "{}; if the host sets `{name}`, repeat it in `host.env`",
+                    problem.mistake.problem
+                );
+            }
+            self.failing.add(&entry.name, [problem]);
+        }
+    }
+}
+
+fn file_settings(entry: &MemberSpec, version: Option<Version>) -> MemberSettings {
+    let mut values = variables(entry);
+    values.retain(|_, value| value != secret_values::WITHHELD);
+    let requested = values.keys().cloned().collect();
+
+    values.insert(Key::ADVERTISE_CLIENT_URLS, entry.client_urls.to_string());
+    values.extend(listeners_of(entry).map(|(key, urls)| (key, urls.to_string())));
+    MemberSettings { values, requested, version, ..MemberSettings::default() }
+}
+
+fn file_problems(topology: &Topology, settings: &MemberSettings) -> Vec<SettingProblem> {
+    let mut problems = settings.problems();
+    // A local process has no settings besides the file's.
+    if topology.driver.capabilities().runs_locally {
+        for problem in &mut problems {
+            problem.assumed = None;
+        }
+    }
+    problems
+}
+
+fn wrong_types(settings: &MemberSettings) -> impl Iterator<Item = SettingProblem> {
+    settings.requested.iter().filter_map(|key| {
+        let mistake = Mistake::in_value(key, settings.values.get(key)?, settings.version)?;
+        Some(SettingProblem { effect: SettingEffect::Exits, mistake, assumed: None })
+    })
+}
+
+/// Whether the plan gives a member a problem that its recorded settings lack. A recovery is never held up for one.
+fn is_introduced(
+    plan: &Document,
+    entry: &MemberSpec,
+    settings: &MemberSettings,
+    problem: &SettingProblem,
+) -> bool {
+    if matches!(plan.purpose(), Purpose::Recovery | Purpose::RollBack) {
+        return false;
+    }
+    // Without a record, only the host can tell.
+    if plan.settings_base().is_none() {
+        return !plan.topology.driver.capabilities().probes_hosts
+            || plan.purpose() == Purpose::Bootstrap;
+    }
+
+    let mut before = settings.clone();
+    for change in plan.steps_of(&entry.name).flat_map(|step| plan.changed_settings(step)) {
+        before.values.insert(change.key, change.from.unwrap_or_default());
+    }
+    !before.problems().contains(problem)
+}
+
+fn stops_for_new_settings(plan: &Document, entry: &MemberSpec) -> bool {
+    !plan.is_recovery()
+        && plan.steps_of(&entry.name).any(|step| {
+            let live = step.member_id.and_then(|id| plan.base.member(id));
+            step.op().applies_settings()
+                && live.is_some_and(|live| live.health.may_run())
+                && (plan.settings_base().is_none() || !plan.changed_settings(step).is_empty())
+        })
 }

@@ -32,6 +32,7 @@ use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::{Mode, SettingsSync};
 use crate::plan::host_settings::{SettingsSource, StartSettings};
+use crate::plan::invalid_settings::{self, ProblemsByMember};
 use crate::plan::job::Job;
 use crate::plan::less_tls;
 use crate::plan::progress::stale::disks::another_recovery;
@@ -49,6 +50,8 @@ pub(crate) struct Review {
     /// The quota that each of them will run with, for the rule book.
     pub quotas: BTreeMap<Name, Size>,
     pub control_plane: ControlPlane,
+    /// The bad settings that do not refuse the plan. `findings` has one warning for each.
+    pub setting_problems: ProblemsByMember,
 }
 
 /// Adds what was seen on the hosts to a plan, with the settings that it writes and the findings about both.
@@ -82,7 +85,11 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
     if !findings.is_empty() {
         return Review { findings, ..Review::default() };
     }
-    let mut review = Review { findings: reviewer.of_members(), ..Review::default() };
+    let mut review = Review {
+        findings: reviewer.of_members(),
+        setting_problems: reviewer.ignored_settings(),
+        ..Review::default()
+    };
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_moves());
     review.findings.extend(reviewer.of_side_effects());
@@ -123,6 +130,7 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
             review.settings.push(MemberChanges { member, host, data_dir, changes });
         }
     }
+    review.findings.extend(review.setting_problems.findings(invalid_settings::warning));
     review.findings.extend(reviewer.of_installer(&review.settings));
     // An unreachable host is reported only once, with the highest severity that applies.
     review.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -276,7 +284,7 @@ impl Reviewer<'_> {
         job: &Job,
         facts: &HostFacts,
         approved: Option<&[MemberChanges]>,
-        Review { findings, quotas, .. }: &mut Review,
+        Review { findings, quotas, setting_problems, .. }: &mut Review,
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
         let entry = job.entry.as_ref().filter(|_| job.arrives());
@@ -327,6 +335,7 @@ impl Reviewer<'_> {
             awaits_install: plan.awaits_install(job),
         };
         findings.extend(obstacles(&start).into_iter().map(|obstacle| obstacle.finding));
+        setting_problems.add(&job.member, start_obstacles::tolerated_problems(&start));
         findings.extend(
             self.facts(job).ok().and_then(|now| start_obstacles::would_not_join(&start, now)),
         );
@@ -392,6 +401,8 @@ mod refresh_tests;
 mod relocation_tests;
 #[cfg(test)]
 mod removed_data_tests;
+#[cfg(test)]
+mod setting_rule_tests;
 #[cfg(test)]
 mod settings_tests;
 #[cfg(test)]

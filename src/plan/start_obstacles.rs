@@ -13,6 +13,7 @@ mod network;
 mod peer_certificates;
 mod program;
 mod selinux;
+mod setting_rules;
 mod settings;
 mod supervisor;
 
@@ -31,6 +32,7 @@ pub(crate) use container::compose_would_start;
 pub(crate) use disks::{WAL_KIB, block_stop};
 pub(crate) use network::occupies_port;
 pub(crate) use peer_certificates::{FIT_THE_PEERS, Peer, peers_accept};
+pub(crate) use setting_rules::{current_problems, tolerated_problems};
 pub(crate) use settings::{changes_warning, forced, has_urls, unlike_its_peer, would_not_join};
 pub(crate) use supervisor::stays_down;
 
@@ -101,7 +103,7 @@ const INSTALLATION: &[Check] = &[
     (Cause::Address, network::is_reachable_in_container),
     (Cause::Settings, settings::allow_a_start),
     (Cause::Settings, settings::have_valid_values),
-    (Cause::Settings, settings::fit_each_other),
+    (Cause::Settings, setting_rules::refusals),
     (Cause::Settings, settings::pass_validation),
     (Cause::Settings, settings::may_be_written),
     (Cause::Settings, data::directory_matches_settings),

@@ -11,12 +11,21 @@ use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::host_names::listens_wider;
-use crate::plan::{Plan, Step, quotas};
+use crate::plan::{Plan, Step, invalid_settings, quotas};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
-/// The warnings that do not belong to a single step. If the plan `has_hosts`, the host checks compare the quota.
+/// The warnings that do not belong to a single step. If the plan `has_hosts`, the host checks judge the quota and the
+/// other settings.
 pub(super) fn of_plan(plan: &Document, has_hosts: bool) -> Vec<Finding> {
+    let mut warnings = of_cluster(plan, has_hosts);
+    if !has_hosts {
+        warnings.extend(invalid_settings::warnings(plan));
+    }
+    warnings
+}
+
+fn of_cluster(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if (is_recovery || plan.base.members.is_empty()) && plan.first_stage().lost_quorum().is_some() {
         // A recovery has its own warnings about what may be lost, and a new cluster has no quorum to lose.

@@ -102,6 +102,15 @@ fn only_the_table_that_bears_on_a_problem_is_printed() {
 }
 
 #[test]
+fn only_a_setting_that_blocks_requests_needs_action() {
+    let with_limit = |bytes: &str| {
+        with("idle", &[("/members/*/settings/shared", json!({ "ETCD_MAX_REQUEST_BYTES": bytes }))])
+    };
+    assert_eq!(with_limit("0"), ["problem: a setting of m1, m2, m3 blocks requests"]);
+    assert_eq!(with_limit("200"), ["note: a setting of m1, m2, m3 is probably a mistake"]);
+}
+
+#[test]
 fn only_load_that_lasts_needs_action() {
     let speed = |name: &str, value| with("idle", &[(&format!("/members/1/speed/{name}"), value)]);
     assert_eq!(speed("slowApplies/increases", json!([0, 90, 4, 0, 0])), [""; 0]);

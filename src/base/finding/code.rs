@@ -83,8 +83,8 @@ pub(crate) const NEXT_START_FAILS: &str = "W0520";
 /// A member has other settings than the file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// A host differs from the file, or will not start its member as it runs now.
-pub(crate) const HOST_DRIFT: [&str; 4] =
-    [FORCED_AT_NEXT_START, OTHER_SETTINGS, PENDING_SETTINGS, NEXT_START_FAILS];
+pub(crate) const HOST_DRIFT: [&str; 5] =
+    [IGNORED_SETTING, FORCED_AT_NEXT_START, OTHER_SETTINGS, PENDING_SETTINGS, NEXT_START_FAILS];
 /// A certificate is not for the client URL.
 pub(crate) const CLIENT_NAME: &str = "W0519";
 /// An alarm keeps etcd from writing one of etcdplan's keys.
@@ -137,6 +137,12 @@ pub(crate) const MAY_LOSE_WRITES: &str = "W0481";
 pub(crate) const INVALID_VALUE: &str = "W0207";
 /// A member would not start with the settings in the file.
 pub(crate) const INVALID_SETTINGS: &str = "E0528";
+/// etcd would start with a setting, but reject requests or ignore it.
+pub(crate) const INEFFECTIVE_SETTINGS: &str = "E0144";
+/// A setting is likely to cause trouble, but does not refuse the plan.
+pub(crate) const HARMFUL_SETTING: &str = "W0143";
+/// etcd runs as if a setting were absent.
+pub(crate) const IGNORED_SETTING: &str = "W0144";
 pub(crate) const KNOWN_BUG: &str = "W0304";
 /// The members must write a raft snapshot before an upgrade.
 pub(crate) const FORCED_SNAPSHOTS: &str = "W0370";

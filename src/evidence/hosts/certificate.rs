@@ -13,6 +13,7 @@ use x509_parser::public_key::PublicKey;
 use crate::base::json::is_default;
 use crate::base::p521::ALGORITHMS;
 use crate::base::url::canonical_host;
+use crate::config::KeyAlgorithm;
 
 /// The fields of a certificate that the checks need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -110,6 +111,17 @@ impl Certificate {
         })
     }
 
+    /// The type of its public key, if that is RSA or ECDSA.
+    pub(crate) fn key_algorithm(&self) -> Option<KeyAlgorithm> {
+        let der = BASE64_STANDARD.decode(&self.der).ok()?;
+        let (_, certificate) = parse_x509_certificate(&der).ok()?;
+        match certificate.public_key().parsed().ok()? {
+            PublicKey::RSA(_) => Some(KeyAlgorithm::Rsa),
+            PublicKey::EC(_) => Some(KeyAlgorithm::Ecdsa),
+            _ => None,
+        }
+    }
+
     /// This certificate and those that follow it in its file.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(&self.following)
@@ -196,6 +208,10 @@ mod tests {
             let issuers: Vec<_> = own.following.iter().map(|ca| own.is_issued_by(ca)).collect();
             let is_verified = kind != "rsa:1024";
             assert_eq!(issuers, [true, is_verified, !is_verified], "{kind}");
+
+            let algorithm = own.following[0].key_algorithm();
+            assert_eq!(algorithm == Some(KeyAlgorithm::Rsa), kind.starts_with("rsa"), "{kind}");
+            assert_eq!(algorithm == Some(KeyAlgorithm::Ecdsa), kind.starts_with("ec"), "{kind}");
         }
     }
 }

@@ -112,7 +112,14 @@ impl RejectedSettings {
         // secrets and the member's identity. No rule of etcd ties a setting that is left out to one that is tried.
         const LEFT_OUT: &str = "_LOG _DEBUG _FILE _DIR _TOKEN _DISCOVERY _PROXY _CLUSTER _PEER_URLS _CLIENT_URLS \
              ETCD_NAME ETCD_VERSION";
+        // The keys of a configuration file are tried as variables, except those that etcd checks more strictly that way.
+        const STRICTER_AS_VARIABLE: [&str; 2] =
+            ["ETCD_V2_DEPRECATION", "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES"];
+
         let mut tried = values.clone();
+        if values.contains_key(&Key::CONFIG_FILE) {
+            tried.retain(|key, _| !STRICTER_AS_VARIABLE.contains(&key.as_str()));
+        }
         tried.retain(|key, value| {
             let is_left_out = LEFT_OUT.split(' ').any(|word| key.as_str().contains(word));
             let is_read = key.is_known() || key.as_str() == "ETCD_UNSUPPORTED_ARCH";
@@ -123,8 +130,7 @@ impl RejectedSettings {
                 || [WITHHELD, OTHER].contains(&value.as_str())
                 || is_secret(key.as_str(), value))
         });
-        // etcd reads a configuration file by other rules than variables.
-        (is_plain && !tried.is_empty() && !values.contains_key(&Key::CONFIG_FILE)).then_some(tried)
+        (is_plain && !tried.is_empty()).then_some(tried)
     }
 
     pub(crate) fn refusal(&self, host: &str, member: &str) -> Finding {

@@ -5,7 +5,9 @@ use crate::base::help::{Flag, Hint};
 use crate::base::url::Urls;
 use crate::cluster::action::DataLocation;
 use crate::cluster::observation::LiveMember;
+use crate::config::SettingEffect;
 use crate::evidence::hosts::{Drift, HostFacts, Site, unchecked};
+use crate::plan::invalid_settings::ProblemsByMember;
 use crate::plan::job::Job;
 use crate::plan::preflight::Reviewer;
 use crate::plan::start_obstacles::{self, Cause, Occasion, Start, as_warning, obstacles};
@@ -46,6 +48,25 @@ impl Reviewer<'_> {
             }
         }
         findings
+    }
+
+    /// Finds the settings that etcd ignores on the hosts which the plan leaves alone. They are stored, so they are not drift.
+    pub(super) fn ignored_settings(&self) -> ProblemsByMember {
+        let mut ignored = ProblemsByMember::default();
+        for live in &self.plan.base.members {
+            let Some(site) = self.hosts.of_member(live.id) else { continue };
+            let Ok(facts) = site.facts() else { continue };
+            if self.jobs.iter().any(|job| self.hosts.of_job(job) == Some(site)) {
+                continue;
+            }
+
+            let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
+            let mut problems =
+                start_obstacles::current_problems(facts, entry, live.version).unwrap_or_default();
+            problems.retain(|problem| problem.effect == SettingEffect::Ignored);
+            ignored.add(&live.to_string(), problems);
+        }
+        ignored
     }
 
     /// Checks a member that the plan does not change, with the settings of its host. etcd reads its certificate at each

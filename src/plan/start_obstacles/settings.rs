@@ -2,10 +2,11 @@
 
 use crate::base::finding::{Finding, Severity, code};
 use crate::cluster::observation::LiveMember;
-use crate::config::{Conflict, Key, Mistake, NotUnderstood, Syntax, Values};
+use crate::config::{Key, Mistake, NotUnderstood, Syntax, Values};
 use crate::evidence::hosts::{HostFacts, RejectedSettings, SettingChange};
 use crate::evidence::secret_values;
 use crate::plan::host_settings::{CLUSTER_STATE, LISTENERS, SettingsSource};
+use crate::plan::start_obstacles::setting_rules::{self, proven};
 use crate::plan::start_obstacles::{Occasion, Start, program};
 use crate::topology::SettingsPolicy;
 
@@ -105,21 +106,14 @@ pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
     findings
 }
 
-/// The settings of the running etcd, if the same version starts next.
-fn proven<'a>(start: &Start<'a>) -> Option<&'a Values> {
-    let runs = start.job.live.as_ref()?.version?;
-    let is_same = start.facts.readiness.version == Some(runs)
-        && start.job.op().started_version(None).is_none_or(|next| next == runs);
-    start.facts.running().filter(|_| is_same)
-}
-
-/// `etcd --version` reads no variable. A configuration file has faults of its own, and the plan judges `host.env`.
+/// Checks the values that the host keeps, because `etcd --version` reads neither variables nor a configuration file.
+/// The plan judges `host.env`.
 pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
     let HostFacts { stored, readiness, .. } = start.facts;
     let kept = stored.iter().flat_map(|stored| &stored.settings).filter(|(key, own)| {
         start.values.get(*key) == Some(&own.value)
             && proven(start).is_none_or(|running| running.get(*key) != Some(&own.value))
-            && own.place.syntax != Syntax::ConfigFile
+            && (own.place.syntax != Syntax::ConfigFile || start.facts.faults.is_empty())
             && ![secret_values::WITHHELD, secret_values::OTHER].contains(&&*own.value)
             && readiness.rejection.is_none()
     });
@@ -140,20 +134,6 @@ pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// Behind a wrapper, a setting that looks absent may be there. The running etcd proves its own settings.
-pub(super) fn fit_each_other(start: &Start<'_>) -> Vec<Finding> {
-    let version = program::next_version(start);
-    let accepted = proven(start).map(|running| Conflict::all(running, version)).unwrap_or_default();
-    let is_complete = start.facts.settings().is_some();
-    Conflict::all(start.values, version)
-        .into_iter()
-        .filter(|conflict| {
-            (is_complete || conflict.assumed.is_none()) && !accepted.contains(conflict)
-        })
-        .map(|Conflict { mistake, .. }| start.refusal(mistake.problem).help(mistake.remedy))
-        .collect()
-}
-
 /// Reports etcd's own verdict, if it is about this start and no other check names the mistake more exactly.
 pub(super) fn pass_validation(start: &Start<'_>) -> Vec<Finding> {
     let Some(rejected) = &start.facts.readiness.rejected_settings else { return Vec::new() };
@@ -164,7 +144,7 @@ pub(super) fn pass_validation(start: &Start<'_>) -> Vec<Finding> {
         && program::next_version(start) == start.facts.readiness.version;
     let others = [
         have_valid_values,
-        fit_each_other,
+        setting_rules::refusals,
         program::accepts_flags,
         program::has_no_removed_settings,
     ];

@@ -1,0 +1,87 @@
+//! Features that need another setting, or rule one out.
+
+use std::collections::BTreeSet;
+
+use super::SettingEffect::Exits;
+use super::{MemberSettings, SettingProblem};
+use crate::config::Key;
+
+const GATES: &str = "ETCD_FEATURE_GATES";
+const CHECKPOINTS: &str = "ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT";
+const PERSIST: &str = "ETCD_EXPERIMENTAL_ENABLE_LEASE_CHECKPOINT_PERSIST";
+const ROTATION: &str = "ETCD_ENABLE_LOG_ROTATION";
+const OUTPUTS: &str = "ETCD_LOG_OUTPUTS";
+
+pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
+    let rules = [lease_checkpoints, log_rotation, log_outputs, jwt_key, v2_api];
+    rules.iter().filter_map(|rule| rule(settings)).collect()
+}
+
+/// Checks that persisted checkpoints are also enabled. 3.6 has both the flags and the feature gates.
+fn lease_checkpoints(settings: &MemberSettings) -> Option<SettingProblem> {
+    if settings.is_on(CHECKPOINTS) || has_gate(settings, "LeaseCheckpoint") {
+        return None;
+    }
+
+    let (partner, remedy) = if has_gate(settings, "LeaseCheckpointPersist") {
+        (GATES, format!("add `LeaseCheckpoint=true` to `{GATES}`"))
+    } else if settings.is_on(PERSIST) {
+        (CHECKPOINTS, format!("set `{CHECKPOINTS}` to `true`"))
+    } else {
+        return None;
+    };
+    let problem = "etcd cannot persist lease checkpoints unless they are enabled";
+    Some(SettingProblem::new(Exits, problem, remedy).assuming_defaults(settings, &[partner]))
+}
+
+fn has_gate(settings: &MemberSettings, wanted: &str) -> bool {
+    let mut gates = settings.list(GATES).into_iter().filter_map(|gate| gate.split_once('='));
+    gates
+        .rfind(|(name, _)| name.trim() == wanted)
+        .is_some_and(|(_, value)| Key::is_true(value.trim()))
+}
+
+/// Checks what `setupLogRotation` in `embed/config_logging.go` requires.
+fn log_rotation(settings: &MemberSettings) -> Option<SettingProblem> {
+    let outputs: BTreeSet<_> = settings.get(OUTPUTS).unwrap_or("default").split(',').collect();
+    let files =
+        outputs.iter().filter(|output| !["default", "stderr", "stdout"].contains(output)).count();
+    let is_rejected = files > 1 || (files == 0 && outputs.len() == 1);
+    if !settings.is_on(ROTATION) || !is_rejected {
+        return None;
+    }
+
+    let problem = format!("`{ROTATION}` needs exactly one log file");
+    let remedy = format!("name one file in `{OUTPUTS}`");
+    Some(SettingProblem::new(Exits, problem, remedy).assuming_defaults(settings, &[OUTPUTS]))
+}
+
+fn log_outputs(settings: &MemberSettings) -> Option<SettingProblem> {
+    let outputs = settings.list(OUTPUTS);
+    if outputs.len() < 2 || !outputs.contains(&"default") {
+        return None;
+    }
+
+    let problem = "`default` cannot be one of several log outputs";
+    Some(SettingProblem::new(Exits, problem, "write `stderr` instead"))
+}
+
+fn jwt_key(settings: &MemberSettings) -> Option<SettingProblem> {
+    if settings.get("ETCD_AUTH_TOKEN") != Some("jwt") {
+        return None;
+    }
+
+    let remedy = "add the options `pub-key`, `priv-key` and `sign-method`";
+    Some(SettingProblem::new(Exits, "`ETCD_AUTH_TOKEN` has no key for `jwt`", remedy))
+}
+
+fn v2_api(settings: &MemberSettings) -> Option<SettingProblem> {
+    let has_both_flags = settings.version?.minor == 5;
+    let drops_v2 = settings.get("ETCD_V2_DEPRECATION")? != "not-yet";
+    if !(has_both_flags && drops_v2 && settings.is_on("ETCD_ENABLE_V2")) {
+        return None;
+    }
+
+    let problem = "`ETCD_V2_DEPRECATION` rules out the v2 API";
+    Some(SettingProblem::new(Exits, problem, "set `ETCD_ENABLE_V2` to `false`"))
+}

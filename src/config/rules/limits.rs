@@ -1,0 +1,94 @@
+//! Limits that block writes. etcd validates none of them, and keeps serving reads.
+
+use super::SettingEffect::{BlocksRequests, Risky};
+use super::{MemberSettings, SettingProblem};
+
+/// The smallest encoded put: a one-byte key, no value, and the request id that etcd adds.
+const SMALLEST_WRITE_BYTES: u64 = 16;
+
+/// The least that a member's announcement of itself takes, besides its client URLs.
+const ANNOUNCEMENT_BYTES: u64 = 28;
+
+/// etcd converts its limits to signed integers, so a larger one becomes negative.
+const LARGEST_LIMIT: u64 = i64::MAX.unsigned_abs();
+
+/// What etcd adds to the request limit before that conversion (`grpcOverheadBytes`).
+const GRPC_OVERHEAD_BYTES: u64 = 512 << 10;
+
+/// A size below this was probably meant in KiB, MiB or GiB.
+const SMALL_BYTES: u64 = 128 << 10;
+
+/// Ordinary clients can exceed a lower limit on operations or streams.
+const SMALL_COUNT: u64 = 16;
+
+pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
+    let rules = [request_size, transaction_size, streams, quota];
+    rules.iter().filter_map(|rule| rule(settings)).collect()
+}
+
+/// Checks the limit of `processInternalRaftRequestOnce` in `etcdserver/v3_server.go`.
+fn request_size(settings: &MemberSettings) -> Option<SettingProblem> {
+    const NAME: &str = "ETCD_MAX_REQUEST_BYTES";
+
+    let bytes = settings.number(NAME)?;
+    let usable = smallest_usable_limit(settings)..=LARGEST_LIMIT - GRPC_OVERHEAD_BYTES;
+    let (effect, rejected) = if !usable.contains(&bytes) {
+        (BlocksRequests, "every write".to_owned())
+    } else if bytes < SMALL_BYTES {
+        (Risky, format!("writes larger than {bytes} bytes"))
+    } else {
+        return None;
+    };
+
+    let problem = format!("with `{NAME}={bytes}`, etcd rejects {rejected}");
+    let remedy =
+        "give the limit in bytes; the default is 1572864, and there is no value for unlimited";
+    Some(SettingProblem::new(effect, problem, remedy))
+}
+
+/// The smallest limit that lets a write succeed. From 3.6, a member serves only once it has announced itself, and that
+/// request must fit too (`publishV3`).
+fn smallest_usable_limit(settings: &MemberSettings) -> u64 {
+    if settings.version.is_none_or(|version| version.minor < 6) {
+        return SMALLEST_WRITE_BYTES;
+    }
+
+    let urls = settings.get("ETCD_ADVERTISE_CLIENT_URLS").unwrap_or_default();
+    ANNOUNCEMENT_BYTES + u64::try_from(urls.len()).unwrap_or_default()
+}
+
+/// Checks the limit of `checkTxnRequest` in `v3rpc/key.go`.
+fn transaction_size(settings: &MemberSettings) -> Option<SettingProblem> {
+    const NAME: &str = "ETCD_MAX_TXN_OPS";
+
+    let operations = settings.number(NAME)?;
+    let (effect, rejected) = match operations {
+        SMALL_COUNT..=LARGEST_LIMIT => return None,
+        1..SMALL_COUNT => (Risky, "all but the smallest transactions"),
+        _ => (BlocksRequests, "every transaction"),
+    };
+
+    let problem = format!("with `{NAME}={operations}`, etcd rejects {rejected}");
+    let remedy = "allow at least the default of 128 operations; there is no value for unlimited";
+    Some(SettingProblem::new(effect, problem, remedy))
+}
+
+/// Checks the streams per connection. Zero selects a default.
+fn streams(settings: &MemberSettings) -> Option<SettingProblem> {
+    const NAME: &str = "ETCD_MAX_CONCURRENT_STREAMS";
+
+    let streams = settings.number(NAME).filter(|streams| (1..SMALL_COUNT).contains(streams))?;
+    let problem = format!(
+        "with `{NAME}={streams}`, a client's watches and leases can block its other requests"
+    );
+    Some(SettingProblem::new(Risky, problem, "allow at least 100 streams"))
+}
+
+/// Checks the unit of the quota. `safety/quota.rs` compares it with the actual database.
+fn quota(settings: &MemberSettings) -> Option<SettingProblem> {
+    const NAME: &str = "ETCD_QUOTA_BACKEND_BYTES";
+
+    let bytes = settings.number(NAME).filter(|bytes| (1..SMALL_BYTES).contains(bytes))?;
+    let problem = format!("with `{NAME}={bytes}`, even a nearly empty database is full");
+    Some(SettingProblem::new(Risky, problem, "give the quota in bytes; the default is 2147483648"))
+}

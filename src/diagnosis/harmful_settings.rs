@@ -1,0 +1,73 @@
+//! Applies the rules of `config/rules.rs` to the settings that the members run with.
+
+use super::SETTING_SOURCES;
+use super::outage::HostEvidence;
+use crate::base::finding::Finding;
+use crate::config::{Key, MemberSettings, SettingEffect, SettingProblem, Values};
+use crate::evidence::examination::{Examination, ExaminedMember};
+use crate::plan::invalid_settings::{ProblemsByMember, warning};
+use crate::plan::start_obstacles::current_problems;
+use crate::topology::Topology;
+
+/// Judges each member's settings as its host shows them, and adds the result to the examination.
+pub(crate) fn add_setting_problems(
+    examination: &mut Examination,
+    hosts: &HostEvidence,
+    topology: Option<&Topology>,
+) {
+    let sites = hosts.sites();
+    for member in &examination.members {
+        let Some(site) = sites.of_member(member.id) else { continue };
+        let Ok(facts) = site.facts() else { continue };
+
+        let entry = site.entry.as_ref().and_then(|name| topology?.member(name));
+        let version = hosts.live.as_ref().and_then(|live| live.member(member.id)?.version);
+        if let Some(problems) = current_problems(facts, entry, version) {
+            examination.setting_problems.insert(member.id, problems);
+        }
+    }
+}
+
+pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
+    let (mut on_hosts, mut inferred) = (ProblemsByMember::default(), ProblemsByMember::default());
+    for member in &examination.members {
+        // `outage/` reports the starts that fail, and `retention.rs` the history that is never compacted.
+        let reported = problems(examination, member).into_iter().filter(|problem| {
+            !matches!(problem.effect, SettingEffect::Exits | SettingEffect::EndlessRetention)
+        });
+        let group = if examination.setting_problems.contains_key(&member.id) {
+            &mut on_hosts
+        } else {
+            &mut inferred
+        };
+        group.add(&member.to_string(), reported);
+    }
+
+    let inferred =
+        inferred.findings(headline).into_iter().map(|finding| finding.detail(SETTING_SOURCES));
+    on_hosts.findings(headline).into_iter().chain(inferred).collect()
+}
+
+/// The problems on a member's host, or else those of the few settings that are known without the host.
+pub(super) fn problems(examination: &Examination, member: &ExaminedMember) -> Vec<SettingProblem> {
+    if let Some(problems) = examination.setting_problems.get(&member.id) {
+        return problems.clone();
+    }
+
+    let tuning = &member.settings;
+    let shared = tuning.shared.iter().map(|(name, value)| (name.as_str(), Some(value)));
+    let compaction = [
+        ("ETCD_AUTO_COMPACTION_MODE", tuning.auto_compaction_mode.as_ref()),
+        ("ETCD_AUTO_COMPACTION_RETENTION", tuning.auto_compaction_retention.as_ref()),
+    ];
+    let values: Values = shared
+        .chain(compaction)
+        .filter_map(|(name, value)| Some((Key::from_variable(name), value?.as_str().to_owned())))
+        .collect();
+    MemberSettings { values, ..MemberSettings::default() }.problems()
+}
+
+fn headline(problem: &SettingProblem, members: &str) -> Finding {
+    let finding = warning(problem, members);
+    if problem.effect == SettingEffect::BlocksRequests { finding.into_error() } else { finding }
+}

@@ -1,0 +1,118 @@
+//! Applies the rules of `config/rules.rs` to all settings of a host, wherever they are stored.
+
+use crate::base::finding::{Finding, code};
+use crate::base::version::Version;
+use crate::config::{Key, MemberSettings, SettingEffect, SettingProblem, Values};
+use crate::evidence::hosts::{FileState, HostFacts};
+use crate::plan::start_obstacles::{Occasion, Start, program};
+use crate::topology::MemberSpec;
+
+/// Refuses the problems that are certain, and that this start introduces.
+pub(super) fn refusals(start: &Start<'_>) -> Vec<Finding> {
+    let next = next_settings(start);
+    let refused = next.problems().into_iter().filter(|problem| is_refused(start, &next, problem));
+    let findings = refused.map(|SettingProblem { effect, mistake, .. }| {
+        let mut refusal = start.refusal(mistake.problem).help(mistake.remedy);
+        if effect != SettingEffect::Exits {
+            refusal.code = code::INEFFECTIVE_SETTINGS.into();
+        }
+        refusal
+    });
+    findings.collect()
+}
+
+/// The problems of a start that get only a warning.
+pub(crate) fn tolerated_problems(start: &Start<'_>) -> Vec<SettingProblem> {
+    let next = next_settings(start);
+    let mut problems = next.problems();
+    problems.retain(|problem| {
+        if is_refused(start, &next, problem) {
+            return false;
+        }
+        if start.facts.settings().is_none() {
+            return problem.is_likely();
+        }
+        // An exit that is not refused has been disproved by the running etcd.
+        problem.effect != SettingEffect::Exits
+    });
+    problems
+}
+
+/// The problems that a member has now. Returns `None` if its settings are unknown.
+pub(crate) fn current_problems(
+    facts: &HostFacts,
+    entry: Option<&MemberSpec>,
+    running_version: Option<Version>,
+) -> Option<Vec<SettingProblem>> {
+    let values = facts.running().cloned().or_else(|| facts.settings())?;
+    let version = running_version.or(facts.readiness.version);
+    Some(host_settings(facts, entry, values, version).problems())
+}
+
+/// The settings of the running etcd, if the same version starts next.
+pub(super) fn proven<'a>(start: &Start<'a>) -> Option<&'a Values> {
+    let runs = start.job.live.as_ref()?.version?;
+    let is_same = start.facts.readiness.version == Some(runs)
+        && start.job.op().started_version(None).is_none_or(|next| next == runs);
+    start.facts.running().filter(|_| is_same)
+}
+
+fn is_refused(start: &Start<'_>, next: &MemberSettings, problem: &SettingProblem) -> bool {
+    let (facts, entry) = (start.facts, start.job.entry.as_ref());
+    let has_it = |values: Values| {
+        host_settings(facts, entry, values, next.version).problems().contains(problem)
+    };
+    // A new member inherits its problems from a peer, and one that is down is better started than left down.
+    let restarts =
+        facts.process.is_some() && !start.job.is_new() && start.occasion != Occasion::AsItIs;
+
+    match problem.effect {
+        SettingEffect::Exits => {
+            // Behind a wrapper, a setting that looks absent may be there.
+            let is_certain = problem.assumed.is_none() || facts.settings().is_some();
+            is_certain && !proven(start).cloned().is_some_and(has_it)
+        }
+        SettingEffect::BlocksRequests => {
+            let current = current_problems(facts, entry, next.running_version);
+            restarts && !current.is_some_and(|current| current.contains(problem))
+        }
+        // The stored key is the only evidence that it was applied, so the run would report a false success.
+        SettingEffect::Ignored => {
+            restarts && next.uses_config_file() && !facts.settings().is_some_and(has_it)
+        }
+        SettingEffect::EndlessRetention | SettingEffect::Risky => false,
+    }
+}
+
+fn next_settings(start: &Start<'_>) -> MemberSettings {
+    let running_version = start.job.live.as_ref().and_then(|live| live.version);
+    let version = program::next_version(start).or(running_version);
+    let settings =
+        host_settings(start.facts, start.job.entry.as_ref(), start.values.clone(), version);
+    MemberSettings { running_version, ..settings }
+}
+
+fn host_settings(
+    facts: &HostFacts,
+    entry: Option<&MemberSpec>,
+    values: Values,
+    version: Option<Version>,
+) -> MemberSettings {
+    let key_algorithm = |setting: &str| {
+        let path = facts.supervisor.host_path(values.get(setting)?)?;
+        match facts.readiness.files.get(&path)? {
+            FileState::Certificate(certificate) => certificate.key_algorithm(),
+            _ => None,
+        }
+    };
+    let requested = entry.iter().flat_map(|entry| entry.host.env.keys());
+
+    MemberSettings {
+        server_key: key_algorithm("ETCD_CERT_FILE"),
+        peer_key: key_algorithm("ETCD_PEER_CERT_FILE"),
+        requested: requested.map(|name| Key::from_variable(name)).collect(),
+        values,
+        version,
+        running_version: None,
+    }
+}
