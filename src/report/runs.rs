@@ -184,7 +184,7 @@ fn effects(plan: &Document, step: &Step) -> Vec<String> {
             .extend(change.new_line().or_else(|| Some(format!("without {}", change.old_line()?))));
     }
     if effects.is_empty() {
-        effects.extend(plan.changed_settings(step).iter().map(|change| match change.to.as_str() {
+        effects.extend(plan.shown_settings(step).iter().map(|change| match change.to.as_str() {
             "" => format!("without {}", change.key),
             value => format!("{}={value}", change.key),
         }));

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::code::OTHER_QUOTA;
 use crate::base::text::Text;
-use crate::base::url::Urls;
 use crate::config::Key;
 use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::{Drift, MemberChanges, SettingChange};
+use crate::evidence::hosts::{MemberChanges, SettingChange};
 use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::document::Document;
@@ -64,13 +63,12 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
 /// Why a member restarts although no diff shows it: its files already have a setting, but its process does not.
 fn other_drift(plan: &Document, is_shown: impl Fn(&Step, &Key) -> bool) -> Vec<Row> {
     let drift = |step: &Step| {
-        let facts = plan.sites()?.of_member(step.member_id?)?.facts().ok()?;
-        let mut drift = Drift::between(&plan.entry_for(step)?, &Urls::default(), facts);
+        let mut drift = plan.drift_at(step)?;
         drift.from_file.retain(|key, _| !is_shown(step, key));
         Some(drift.lines().collect::<Vec<_>>()).filter(|lines| !lines.is_empty())
     };
     let mut members = BTreeMap::<_, BTreeSet<_>>::new();
-    for step in plan.steps.iter().filter(|it| it.op().restarts() && it.op().applies_settings()) {
+    for step in &plan.steps {
         if let Some(lines) = drift(step) {
             members.entry(lines).or_default().insert(code(&step.action.member));
         }

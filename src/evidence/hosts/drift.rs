@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
+use crate::cluster::member::Name;
 use crate::config::{Key, Stored, Values};
 use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret_values;
@@ -13,10 +14,19 @@ use crate::topology::MemberSpec;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Drift {
     /// How each setting differs between the topology file and the host. A restart with the file's settings resolves that.
-    pub from_file: BTreeMap<Key, String>,
+    pub from_file: BTreeMap<Key, SettingDrift>,
     /// Differences between the stored settings and the running process, in settings that the topology file does
     /// not set.
     pub pending: Vec<String>,
+}
+
+/// Why a member is not known to run with one of the file's settings.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SettingDrift {
+    /// The host has a different value. The text names both values.
+    Differs(String),
+    /// The configuration file has the value, but it is newer than the process, which may have read a different one.
+    Unverified,
 }
 
 impl Drift {
@@ -27,10 +37,11 @@ impl Drift {
         let stored = facts.stored.as_ref().map(Stored::values);
         let is_stale = stored.is_some() && facts.process.is_some() && facts.running().is_none();
         for (key, value) in &wanted {
-            let how = where_it_differs(key, facts, |has| !key.is_same(has, Some(value)));
-            let stale = || "etcd was started before its configuration file last changed".to_owned();
-            let how = how.or_else(|| is_stale.then(stale));
-            from_file.extend(how.map(|how| (key.clone(), and_the_file(&how, value))));
+            if let Some(how) = where_it_differs(key, facts, |has| !key.is_same(has, Some(value))) {
+                from_file.insert(key.clone(), and_the_file(&how, value));
+            } else if is_stale {
+                from_file.insert(key.clone(), SettingDrift::Unverified);
+            }
         }
         for (key, listeners) in listeners_of(entry) {
             let is_own = entry.own_listeners().any(|(own, _)| own == key.as_str());
@@ -70,7 +81,27 @@ impl Drift {
 
     /// One line for each difference from the file.
     pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
-        self.from_file.iter().map(|(key, how)| format!("{key}: {how}"))
+        let mut lines = Vec::new();
+        for (key, drift) in &self.from_file {
+            if let SettingDrift::Differs(how) = drift {
+                lines.push(format!("{key}: {how}"));
+            }
+        }
+
+        if lines.len() < self.from_file.len() {
+            lines.push(
+                "the config file is newer than the process, so its settings are unverified"
+                    .to_owned(),
+            );
+        }
+        lines.into_iter()
+    }
+
+    /// The message of a finding about these differences.
+    pub(crate) fn headline(&self, member: &Name) -> String {
+        let is_certain = self.from_file.values().any(|drift| *drift != SettingDrift::Unverified);
+        let verb = if is_certain { "differ" } else { "may differ" };
+        format!("the settings of {member} {verb} from the file")
     }
 }
 
@@ -87,8 +118,8 @@ fn where_it_differs(
     Some(format!("{words} {}", shown(has)))
 }
 
-fn and_the_file(how: &str, value: &str) -> String {
-    format!("{how}, and the file says {}", shown(Some(value)))
+fn and_the_file(how: &str, value: &str) -> SettingDrift {
+    SettingDrift::Differs(format!("{how}, and the file says {}", shown(Some(value))))
 }
 
 fn listed(urls: Option<&str>) -> Urls {

@@ -9,6 +9,7 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, SettingsBase};
+use crate::evidence::hosts::{Drift, HostFacts};
 use crate::evidence::recording::Recording;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
@@ -187,6 +188,18 @@ impl Document {
     /// The same for people. etcd reports its quota, so that old value needs no record.
     pub(crate) fn shown_settings(&self, step: &Step) -> Vec<ChangedSetting> {
         let mut shown = self.changed_settings(step);
+
+        // If the host shows why the member restarts, drop the changes whose old value is unknown or is not the real one.
+        if self.drift_at(step).is_some() {
+            let running = self.facts_before(step).and_then(HostFacts::running);
+            shown.retain(|ChangedSetting { key, from, .. }| {
+                from.is_some()
+                    && running.is_none_or(|values| {
+                        key.is_same(values.get(key).map(String::as_str), from.as_deref())
+                    })
+            });
+        }
+
         if let Some((quota, to)) = self.changed_quota(step, &self.base).zip(self.given_quota(step))
         {
             let (key, from) = (Key::named(QUOTA), Some(quota.from.0.to_string()));
@@ -195,6 +208,21 @@ impl Document {
                 .insert(shown.partition_point(|it| it.key < key), ChangedSetting { key, from, to });
         }
         shown
+    }
+
+    /// How the host differs from the file before a restart. Returns `None` if it matches, or was not read.
+    pub(crate) fn drift_at(&self, step: &Step) -> Option<Drift> {
+        if !step.op().restarts() || !step.op().applies_settings() {
+            return None;
+        }
+
+        let facts = self.facts_before(step)?;
+        let drift = Drift::between(&self.entry_for(step)?, &self.closed_listeners(step), facts);
+        (!drift.from_file.is_empty()).then_some(drift)
+    }
+
+    fn facts_before(&self, step: &Step) -> Option<&HostFacts> {
+        self.sites()?.of_member(step.member_id?)?.facts().ok()
     }
 
     /// The entry of a step's member, with an empty value for each setting that the step removes.

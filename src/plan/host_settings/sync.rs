@@ -169,9 +169,7 @@ impl SettingsSync {
         let is_written =
             facts.stored.is_some() && Drift::between(entry, closed, &stored).from_file.is_empty();
         let may_write = topology.host.settings == SettingsPolicy::Write && facts.stored.is_some();
-        let differs =
-            Finding::refusal("E0524", format!("the settings of {name} differ from the file"))
-                .details(drift.lines());
+        let differs = Finding::refusal("E0524", drift.headline(name)).details(drift.lines());
         if facts.settings().is_none() && !entry.host.env.is_empty() {
             let why = facts
                 .not_understood

@@ -126,7 +126,7 @@ impl Reviewer<'_> {
                     Hint::new("start the member with the file's settings").run(Flag::restart(name))
                 }
             };
-            let message = format!("the settings of {name} differ from the file");
+            let message = drift.headline(name);
             findings.push(
                 Finding::warning(code::OTHER_SETTINGS, message).details(drift.lines()).help(help),
             );

@@ -49,6 +49,25 @@ fn drift_is_a_restart_with_a_record_and_without() {
 }
 
 #[test]
+fn a_restart_for_drift_shows_what_the_host_has() {
+    let (mut bed, record) = settled("m1 m2 m3");
+    bed.host(2).process.as_mut().unwrap().settings = None;
+    bed.store(3, "GOGC", "80");
+    bed.stored(3).get_mut("GOGC").unwrap().value = "50".to_owned();
+
+    for record in [&record, &GivenSettings::default()] {
+        let plan = bed.refreshed(record);
+        assert_eq!(restarts(&plan), ["m2", "m3"]);
+        assert!(plan.steps.iter().all(|step| plan.shown_settings(step).is_empty()));
+
+        let reasons =
+            |step: usize| plan.drift_at(&plan.steps[step]).unwrap().lines().collect::<String>();
+        assert!(reasons(0).contains("newer than the process"));
+        assert!(reasons(1).contains("it runs with `80`"));
+    }
+}
+
+#[test]
 fn an_unreadable_host_refuses_only_its_own_step_or_an_empty_plan() {
     let (mut bed, record) = settled("m1 m2 m3");
     hide(&mut bed, 2);
