@@ -21,6 +21,7 @@ pub(crate) mod doctor;
 mod effects;
 mod finding_order;
 pub(crate) mod gauges;
+mod host_effects;
 mod html;
 mod integrations;
 mod markdown;

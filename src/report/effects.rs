@@ -10,7 +10,7 @@ use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::Purpose;
-use crate::report::{Depth, Reader, alternatives, code, settings};
+use crate::report::{Depth, Reader, alternatives, code, host_effects, settings};
 use crate::topology::Hook;
 
 struct Effect {
@@ -95,6 +95,13 @@ impl<'p> Effects<'p> {
             effects.push(Effect { footnote, ..Effect::new("drops other settings", words) });
         }
         effects.extend(self.enabled_unit(step));
+        if self.depth == Depth::Verbose
+            && let Some(words) = host_effects::of_step(plan, step)
+        {
+            let short =
+                if step.op().starts() { "starts it the same way" } else { "stops it the same way" };
+            effects.push(Effect::new(short, words));
+        }
         effects.extend(plan.version_to_put_back(step).map(|newer| {
             let words = format!("if this etcd fails, installs etcd {newer} again, and stops");
             Effect::new("has the same rollback", words)
