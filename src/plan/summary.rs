@@ -57,6 +57,11 @@ impl Document {
         Turnover::of(self, self.purpose)
     }
 
+    /// Whether one more failure stops the cluster even after the last step.
+    pub(crate) fn ends_without_spare_voter(&self) -> bool {
+        self.steps.last().is_some_and(|step| step.after.can_lose() == 0)
+    }
+
     fn summarized(&self) -> Summary {
         let lowest = self.steps.iter().map(|step| step.lowest.can_lose()).min();
         let Turnover { joining, changing, leaving } = self.turnover();

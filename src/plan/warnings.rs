@@ -8,6 +8,7 @@ use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
+use crate::cluster::quorum::Standing;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::host_names::listens_wider;
@@ -29,10 +30,11 @@ fn of_cluster(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     let is_recovery = !plan.steps.is_empty() || plan.limits.allow_outage;
     if (is_recovery || plan.base.members.is_empty()) && plan.first_stage().lost_quorum().is_some() {
         // A recovery has its own warnings about what may be lost, and a new cluster has no quorum to lose.
-        return bugs_of_next_version(plan).into_iter().collect();
+        return bugs_of_next_version(plan).into_iter().chain(less_fault_tolerance(plan)).collect();
     }
     let of_the_plan = [
         no_voter_to_spare(plan),
+        less_fault_tolerance(plan),
         unfinished_apply(&plan.base),
         programs_run_unchecked(plan),
         bugs_of_next_version(plan),
@@ -86,6 +88,31 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
     Some(finding.detail(
         "the cluster has no voter to spare even now, so waiting does not make the plan safer",
     ))
+}
+
+/// Warns if the plan ends with so few voters that the cluster tolerates fewer failures, or has only one voter left.
+fn less_fault_tolerance(plan: &Plan) -> Option<Finding> {
+    let before = plan.steps.first()?.before.voters;
+    // A plan that only restores the quorum leaves the file's other voters to the next plan.
+    let after = plan.steps.last()?.after.voters.max(plan.topology.voters().count());
+    let tolerance = |voters| Standing { voters, healthy: voters }.can_lose();
+    if after >= before || (after > 1 && tolerance(after) == tolerance(before)) {
+        return None;
+    }
+
+    let failures = match tolerance(after) {
+        0 => "no failure".to_owned(),
+        1 => "only 1 failure".to_owned(),
+        count => format!("only {count} failures"),
+    };
+    let mut finding =
+        Finding::warning("W0306", format!("after this plan, the cluster tolerates {failures}"))
+            .detail(format!("it shrinks permanently from {before} voters to {after}"));
+    if after == 1 {
+        finding =
+            finding.detail("losing that voter's disk can lose all data since the last backup");
+    }
+    Some(finding.help(format!("if that is not intended, keep {before} voters in the file")))
 }
 
 /// The rule book judges the versions that run. A version that all members have already is a matter for `doctor`.

@@ -216,3 +216,38 @@ fn an_upgrade_names_only_the_clients_that_it_can_lock_out() {
         );
     }
 }
+
+#[test]
+fn a_permanent_loss_of_fault_tolerance_is_a_warning() {
+    for (live, wanted, expected) in [
+        (THREE, "m1", Some("tolerates no failure")),
+        (THREE, "m1 m2", Some("tolerates no failure")),
+        ("voters=(m1* m2)", "m1", Some("tolerates no failure")),
+        ("voters=(m1* m2 m3!)", "m1 m2", Some("tolerates no failure")),
+        ("voters=(m1* m2 m3 m4 m5)", "m1 m2 m3", Some("tolerates only 1 failure")),
+        ("voters=(m1* m2 m3 m4)", "m1 m2 m3", None),
+        ("voters=(m1*)", "m2", None),
+        (THREE, "m1 m2 m4", None),
+    ] {
+        let [text, markdown, html, ..] = shown(&inputs(live, wanted));
+        for output in [text, markdown, html] {
+            assert_eq!(output.contains("W0306"), expected.is_some(), "{output}");
+            assert!(expected.is_none_or(|words| says(&output, words)), "{output}");
+        }
+    }
+}
+
+#[test]
+fn a_verbose_plan_names_what_the_scripts_change_on_a_host() {
+    for (driver, runs_scripts) in [("ssh", true), ("manual", true), ("process", false)] {
+        let desk = sessions::desk();
+        let file = desk.path().join("replace.yaml");
+        let topology = fs::read_to_string(&file).unwrap();
+        fs::write(&file, format!("{topology}driver: {{ kind: {driver} }}\n")).unwrap();
+
+        let told = sessions::run(desk.path(), "etcdplan plan -f replace.yaml --live live.json -v");
+        for effect in ["TimeoutStartSec=0", "daemon-reload", "disables the unit"] {
+            assert_eq!(told.contains(effect), runs_scripts, "{told}");
+        }
+    }
+}

@@ -90,7 +90,8 @@ pub(super) fn check_was_confirmed(plan: &Document, confirmed: &[Finding]) -> Res
 fn summary(plan: &Document) -> String {
     let cost = loss(plan).or_else(|| {
         let is_tight = plan.summary.min_can_lose == 0 && plan.base.standing().can_lose() > 0;
-        is_tight.then(|| "Meanwhile, one more failure stops the cluster.".to_owned())
+        let when = if plan.ends_without_spare_voter() { "From then on" } else { "Meanwhile" };
+        is_tight.then(|| format!("{when}, one more failure stops the cluster."))
     });
     let cluster = &plan.topology.cluster.name;
     format!("In `{cluster}`, this will {}. {}", outline(plan), cost.unwrap_or_default())
