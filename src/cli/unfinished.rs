@@ -165,3 +165,19 @@ fn still_means(invocation: &Invocation, plan: &Document) -> bool {
         None => file::topology(&path).is_ok_and(|now| now.source.sha256 == plan.source.sha256),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_line_in_a_released_journal_is_read() {
+        let text = fs::read_to_string("tests/released/60abddbd/journals/refresh.jsonl").unwrap();
+        let first = journal::ShownLine::read(text.lines().next().unwrap()).unwrap();
+        let LineKind::Begin { invocation: Some(invocation), .. } = first.kind else {
+            panic!("{:?}", first.kind);
+        };
+        assert_eq!(invocation.command, "etcdplan apply -f topologies/refresh.yaml");
+        assert_eq!(invocation.directory, "/tmp/etcdplan-samples");
+    }
+}

@@ -102,6 +102,11 @@ fn with_change_ids() -> impl Iterator<Item = Release> {
     support::releases_since("6e237da").map(Release)
 }
 
+/// The same, and the later releases whose samples are only their new shapes.
+fn with_pinned_ids() -> impl Iterator<Item = Release> {
+    include_str!("../released/list").lines().skip_while(|name| *name != "6e237da").map(Release)
+}
+
 /// The plans of 6e237da that change or remove a recorded value, other than a secret's. Their ids lack the old value.
 const CHANGE_A_RECORDED_VALUE: [&str; 2] = ["settings-changed", "settings-removed"];
 
@@ -134,7 +139,7 @@ impl Release {
 /// An open pull request holds the id of its review.
 #[test]
 fn change_ids_stay() {
-    for release in with_change_ids() {
+    for release in with_pinned_ids() {
         for (name, arguments) in release.requests() {
             if release.0 != "6e237da" || !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
                 let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
@@ -159,7 +164,7 @@ fn a_change_of_a_recorded_value_has_a_new_id() {
 #[test]
 fn a_plan_that_has_lost_its_change_id_is_intact() {
     let copy = tempfile::NamedTempFile::new().unwrap();
-    let has_ids = |file: &&PathBuf| with_change_ids().any(|it| file.starts_with(it.folder()));
+    let has_ids = |file: &&PathBuf| with_pinned_ids().any(|it| file.starts_with(it.folder()));
     for file in samples("plans").iter().filter(has_ids) {
         let mut plan = json(file);
         let id = plan.as_object_mut().unwrap().remove("changeID");
@@ -212,9 +217,26 @@ fn released_comment(release: &Release, name: &str) -> etcdplan::internal::Commen
 
 #[test]
 fn a_failure_of_an_earlier_release_is_a_stop() {
-    for release in ["e5c277f0", "2985948c"].map(Release) {
+    for release in ["e5c277f0", "2985948c", "60abddbd"].map(Release) {
         let stops = |name| released_comment(&release, name).stops(None, "13").len();
         assert_eq!(["planned", "failed", "applied"].map(stops), [0, 1, 0]);
+    }
+}
+
+#[test]
+fn a_stop_keeps_its_commit() {
+    let comment = released_comment(&Release("60abddbd"), "failed");
+    let stop = etcdplan::internal::Stop::At(comment.commit.clone().unwrap());
+    assert_eq!(comment.stops(None, "13"), [stop]);
+    assert!(comment.has_stopped("6001cf3c8b88", "12"));
+}
+
+#[test]
+fn recorded_hosts_give_the_same_edits() {
+    let release = Release("60abddbd");
+    for (name, arguments) in release.requests() {
+        let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
+        assert_eq!(today["hosts"]["settings"], saved["hosts"]["settings"], "{name}");
     }
 }
 
@@ -359,6 +381,9 @@ fn what_is_stored_on_hosts_and_in_the_cluster_is_read() {
     let last: LastApply = serde_json::from_str(last).unwrap();
     assert_eq!(json("tests/released/f22ab59/plans/finish.json")["planID"], last.plan_id.as_str());
     assert!(!last.finished);
+
+    let with_summary = include_str!("../released/60abddbd/last-apply.json");
+    assert!(serde_json::from_str::<LastApply>(with_summary).unwrap().finished);
 }
 
 #[test]

@@ -30,9 +30,11 @@ pub use relay::{Fault, Relay, Request};
 pub use servers::{PASSWORD, Servers};
 pub use skips::report_skipped;
 
-/// This release, and all later ones.
+const FIRST_WITH_ONLY_NEW_SHAPES: &str = "60abddbd";
+
+/// This release, and all later ones that have a full set of samples.
 pub fn releases_since(first: &str) -> impl Iterator<Item = &'static str> {
     let all = include_str!("../released/list").lines();
     let position = all.clone().position(|release| release == first).unwrap();
-    all.skip(position)
+    all.skip(position).take_while(|release| *release != FIRST_WITH_ONLY_NEW_SHAPES)
 }
