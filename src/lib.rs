@@ -137,6 +137,7 @@
 //! | | Did a start get the planned settings? | `machines/verify_start.rs` |
 //! | | Will its settings work? | `config/rules/`; `machines/trial_start.rs` asks etcd |
 //! | | Why is a member down, and what is the remedy? | `diagnosis/outage/main_cause.rs`, `diagnosis/outage/remedy.rs` |
+//! | | Is a member in a crash loop? | `evidence/hosts/crashes.rs`; `machines/ssh/probe/crashes.rs` reads the exits |
 //! | | Which change of members was left half done? | `diagnosis/outage/membership.rs` |
 //! | | Does data have writes that the cluster lacks? | `evidence/hosts/own_writes.rs`; `storage/histories.rs` compares |
 //! | | What differs with kubeadm or kubespray? | `evidence/hosts/kubeadm.rs`, `plan/preflight/installers.rs` |

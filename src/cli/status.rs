@@ -100,6 +100,9 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             traces.discount(&mut verdict);
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
+            // A crash loop belongs in the report, whose table may show that member as healthy.
+            let crash_loops = verdict.risks.extract_if(.., |risk| risk.code == code::CRASH_LOOP);
+            status.warnings.extend(crash_loops.map(Finding::into_warning));
             let own = status.findings.iter_mut().chain(&mut status.warnings);
             sites.adapt_help(own.chain(&mut verdict.risks));
             status.check_advice(&examined.topology, &examined.request, Some((sites, &mut verdict)));

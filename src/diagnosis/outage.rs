@@ -3,6 +3,7 @@
 
 mod callers;
 mod crash;
+mod crash_loop;
 mod fault;
 mod last_words;
 mod log_patterns;
@@ -86,16 +87,20 @@ impl HostEvidence {
     pub(crate) fn verdict(&self, file: PlanInput<'_>) -> HostVerdict {
         let evidence = self.with_unread_joins(file.topology).without_copies();
         let outage = Outage::new(&evidence, file);
-        let (faults, waiting) = outage.faults();
+        let (mut faults, waiting) = outage.faults();
+        let crash_loops = outage.report_crash_loops(&mut faults);
         let known = faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != Cause::Unknown);
         let explained = known
             .chain(&waiting)
             .filter_map(|(place, _)| Some(place.member.as_ref()?.id))
             .collect();
-        let has_a_cause = faults.iter().any(|(_, fault)| !fault.is_vague());
+        let has_a_cause =
+            !crash_loops.is_empty() || faults.iter().any(|(_, fault)| !fault.is_vague());
         let stopped = self.sites().stopped_api_servers().into_iter();
-        let mut risks: Vec<_> =
-            stopped.map(|it| Finding { severity: Severity::Error, ..it }).collect();
+        let mut risks: Vec<_> = stopped
+            .map(|it| Finding { severity: Severity::Error, ..it })
+            .chain(crash_loops)
+            .collect();
         // The choice of a side decides what every host needs.
         if let Some(split) = outage.split(&faults) {
             return HostVerdict { incidents: vec![split], has_a_cause, explained, risks };

@@ -7,6 +7,7 @@ mod boot;
 mod certificate;
 mod changes;
 mod container;
+mod crashes;
 mod disks;
 mod drift;
 mod facts;
@@ -32,6 +33,7 @@ pub(crate) use boot::BootFacts;
 pub(crate) use certificate::Certificate;
 pub(crate) use changes::{MemberChanges, SettingChange};
 pub(crate) use container::{Compose, Container, Recreation, Standalone, Unsupported};
+pub(crate) use crashes::{CRASH_WINDOW, Crash, CrashHistory, CrashLoop, ExitReason};
 pub(crate) use disks::{AtBoot, FileSystem, ListedMount};
 pub(crate) use drift::{Drift, covers, has_other_scheme, listeners_of, variables};
 pub(crate) use facts::{

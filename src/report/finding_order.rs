@@ -25,7 +25,7 @@ const STAKES: [(Stake, &str); 5] = [
     // Writes stop, in this cluster or in another one.
     (Stake::Outage, "W0143 W0302 W0361 W0383 W0492 W0561 W0571 W0574 W0743 W0792"),
     // A voter is missing, or may not come back.
-    (Stake::FaultTolerance, "W0301 W0303 W0305 W0329 W0362 W0425 W0520 W0563"),
+    (Stake::FaultTolerance, "W0301 W0303 W0305 W0306 W0329 W0362 W0425 W0520 W0563 W0744"),
     (
         Stake::Other,
         "W0001 W0141 W0142 W0144 W0201 W0202 W0203 W0204 W0205 W0206 W0207 W0304 W0311 W0312 W0339 W0344 W0345

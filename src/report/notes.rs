@@ -28,6 +28,12 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
             format!("{steps}. The plan stops the cluster permanently, and deletes no data.")
         }
         _ if plan.summary.min_can_lose == 0 && is_warned => step_count(plan.summary),
+        _ if plan.summary.min_can_lose == 0 && plan.ends_without_spare_voter() => {
+            format!(
+                "{} Even afterwards, one more failure stops the cluster.",
+                step_count(plan.summary)
+            )
+        }
         _ if plan.summary.min_can_lose == 0
             && plan.steps.iter().all(|it| it.lowest.can_lose() > 0 || it.op().restarts()) =>
         {

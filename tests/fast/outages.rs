@@ -276,3 +276,20 @@ fn a_start_timeout_matters_for_a_reboot_and_hides_no_other_cause() {
         assert_eq!(with_timeout(incident, 2), problems(&recorded(incident)));
     }
 }
+
+#[test]
+fn a_crash_loop_is_reported_whether_its_member_is_up_or_down() {
+    let looping = |incident, host: usize| {
+        let mut evidence = recorded(incident);
+        let crashes = [12, 5].map(|ago| json!({ "secondsAgo": ago, "exit": { "signal": 9 } }));
+        evidence["evidence"]["reports"][host - 1]["facts"]["crashHistory"] =
+            json!({ "crashes": crashes });
+        problems(&evidence)
+    };
+    assert!(looping("debian.killed", 1).contains("W0744: h1 is in a crash loop"));
+    assert!(looping("debian.killed", 2).contains("W0744: h2 is in a crash loop"));
+
+    let explained = looping("debian.no-memory", 2);
+    assert!(explained.contains("crash loop: 2 unexpected exits"), "{explained}");
+    assert!(!explained.contains("W0744"), "{explained}");
+}

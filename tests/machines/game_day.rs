@@ -7,7 +7,7 @@ use std::{env, fs};
 use serde_json::{Value, json};
 
 use crate::bed::{address, folder, run, wait_for};
-use crate::cluster::{etcdctl, status};
+use crate::cluster::{etcdctl, process, processes, status};
 use crate::hints;
 use crate::layouts::{COMPOSE, DEBIAN, Layout, STATIC_PODS};
 use crate::operator::{self, Run, TOPOLOGY, desk};
@@ -175,6 +175,7 @@ pub(crate) fn story(layout: &Layout) {
     let faults: Vec<_> =
         chosen(incidents, |it| it.name).into_iter().flat_map(|it| play(layout, it)).collect();
     assert_eq!(faults, [""; 0]);
+    a_crash_loop_is_reported_until_a_restart();
     if *layout == DEBIAN {
         a_running_member_would_not_come_back(layout);
     }
@@ -244,6 +245,26 @@ fn play(layout: &Layout, incident: &Incident) -> Vec<String> {
     hints::follow(&told, (!incident.by_hand.is_empty()).then_some(repair));
     assert_has(&["first"]);
     faults.into_iter().flatten().map(|fault| format!("{}: {fault}", incident.name)).collect()
+}
+
+/// Both commands catch the member while it is up.
+fn a_crash_loop_is_reported_until_a_restart() {
+    for _ in 0..3 {
+        let old = process(3);
+        run(3, &format!("kill -KILL {old}"));
+        wait_for("a new process", || processes(3).into_iter().find(|new| *new != old));
+        wait_for("h3 to serve", || etcdctl(3, &["get", "health"]));
+    }
+    operator::etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 0)
+        .mentions(&["h3 is in a crash loop"]);
+
+    let checkup = doctor("--hosts");
+    let finding = checkup["findings"].as_array().unwrap().iter().find(|it| it["code"] == "W0744");
+    let command = finding.unwrap()["help"][0].as_str().unwrap().rsplit('`').nth(1).unwrap();
+    assert!(run(3, &format!("{command} 2>&1")).contains("etcdserver"));
+
+    operator::apply("--restart h3", 0);
+    assert!(!doctor("--hosts").to_string().contains("W0744"));
 }
 
 /// The flag makes these problems, and `status` keeps its exit code.

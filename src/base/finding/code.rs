@@ -101,6 +101,7 @@ pub(crate) const REBOOT_UNRECORDED: &str = "E0564";
 pub(crate) const NOT_BACK: &str = "E0565";
 /// During some steps, one more failure stops the cluster.
 pub(crate) const NO_SPARE_VOTER: &str = "W0301";
+pub(crate) const CRASH_LOOP: &str = "W0744";
 /// The last apply has not finished.
 pub(crate) const UNFINISHED_APPLY: &str = "W0420";
 /// An unfinished recovery has stopped an API server.

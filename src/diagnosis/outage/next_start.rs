@@ -17,6 +17,8 @@ impl Outage<'_> {
     /// The same fault of several members is one finding, with one line for each member.
     pub(super) fn risks(&self, places: &[&Place<'_>]) -> Vec<Finding> {
         let (mut findings, mut certain, mut full) = (Vec::new(), Vec::new(), Vec::new());
+        // The ports of a member in a crash loop open and close during the probes, which looks like a firewall.
+        let has_crash_loop = self.places.iter().any(|place| place.crash_loop().is_some());
         for place in places {
             if let Err(why) = place.site.facts() {
                 // The host of a member that has yet to join may not exist.
@@ -29,6 +31,8 @@ impl Outage<'_> {
             for obstacle in member.obstacles_to_a_boot() {
                 match obstacle.cause {
                     Cause::FullDisk if lacking.is_some() => {}
+                    Cause::Network if has_crash_loop => {}
+                    Cause::Address if place.crash_loop().is_some() => {}
                     cause if cause != Cause::Unsupported && obstacle.is_certain() => {
                         certain.push((&place.name, obstacle));
                     }
@@ -36,7 +40,9 @@ impl Outage<'_> {
                 }
             }
             full.extend(lacking.map(|line| (&place.name, line)));
-            findings.extend(self.closed_client_port(place));
+            if place.crash_loop().is_none() {
+                findings.extend(self.closed_client_port(place));
+            }
         }
         while let Some(cause) = certain.first().map(|(_, obstacle)| obstacle.cause) {
             let mut alike: Vec<_> =

@@ -3,7 +3,7 @@
 use crate::base::text::Text;
 use crate::cluster::member::{Health, Name, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{HostFacts, HostReport, LastStart, Site, Unpublished};
+use crate::evidence::hosts::{CrashLoop, HostFacts, HostReport, LastStart, Site, Unpublished};
 use crate::plan::diff::pair::{as_member, fits};
 use crate::topology::{MemberSpec, Topology};
 
@@ -70,6 +70,10 @@ impl<'a> Place<'a> {
 
     pub(super) fn runs(&self) -> bool {
         self.seen.is_some_and(|(_, last)| !last.state.has_ended())
+    }
+
+    pub(super) fn crash_loop(&self) -> Option<CrashLoop> {
+        self.seen?.0.crash_loop()
     }
 
     pub(super) fn serves(&self) -> bool {

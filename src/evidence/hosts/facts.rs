@@ -14,7 +14,8 @@ use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
 use crate::config::{NotUnderstood, Stored, Values};
 use crate::evidence::hosts::{
-    ApiServer, BootFacts, Listener, Readiness, Recreation, Starter, Supervisor, Unsupported,
+    ApiServer, BootFacts, CrashHistory, CrashLoop, Listener, Readiness, Recreation, Starter,
+    Supervisor, Unsupported,
 };
 
 /// What a probe found for one member on one host.
@@ -54,6 +55,10 @@ pub(crate) struct HostFacts {
     /// The process that has the data open.
     #[serde(skip_serializing_if = "is_default")]
     pub process: Option<RunningEtcd>,
+    /// The recent crashes, if there are any. Only `status` and `doctor` read them, so plans and recordings have none.
+    #[serde(skip_serializing_if = "is_default")]
+    #[schemars(skip)]
+    pub crash_history: Option<Box<CrashHistory>>,
     pub data: DataDirectory,
     /// The location in the file, if the member runs at another one. All other facts are about the one in use.
     #[serde(skip_serializing_if = "is_default")]
@@ -346,6 +351,12 @@ impl HostFacts {
                 kubelet.copies.clear();
             }
         }
+    }
+
+    /// Returns the crash loop that the member is in, whether it is up or down at this instant. Also returns `None`
+    /// if the probe did not read the crashes.
+    pub(crate) fn crash_loop(&self) -> Option<CrashLoop> {
+        self.crash_history.as_ref()?.crash_loop()
     }
 
     /// Whether a `wipe` only renames this data, because its member moves to another directory.

@@ -46,6 +46,7 @@ pub(super) enum Part {
     ProbeContainers,
     ProbeDisks,
     ProbeLastStart,
+    ProbeCrashes,
     Probe,
     FindTools,
     Transfer,
@@ -63,7 +64,7 @@ pub(super) enum Part {
     FindDataDirAndUnit,
 }
 
-pub(super) const PROBE: [Part; 15] = [
+pub(super) const PROBE: [Part; 16] = [
     Part::Engine,
     Part::StopPod,
     Part::StopContainer,
@@ -71,6 +72,7 @@ pub(super) const PROBE: [Part; 15] = [
     Part::ProbeDisks,
     Part::Selinux,
     Part::ProbeLastStart,
+    Part::ProbeCrashes,
     Part::Boot,
     Part::MemberData,
     Part::Systemd,
@@ -307,6 +309,7 @@ impl Part {
             Self::ProbeContainers => file!("discover/containers"),
             Self::ProbeDisks => file!("discover/disks"),
             Self::ProbeLastStart => file!("discover/last_start"),
+            Self::ProbeCrashes => file!("discover/crashes"),
             Self::Probe => file!("discover/probe_over_ssh"),
             Self::FindTools => file!("recover/find_tools"),
             Self::Transfer => file!("move_data/transfer_over_ssh"),

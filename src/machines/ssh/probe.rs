@@ -10,6 +10,7 @@
 mod api_server;
 mod boot;
 mod containers;
+mod crashes;
 mod credentials;
 mod database;
 mod disks;
@@ -79,7 +80,7 @@ pub(super) enum Depth {
     /// It does not wait for the host of a dead member that only leaves.
     Plan,
     Run,
-    /// Also how the last start of each member went.
+    /// Also how the last start of each member went, and its recent crashes.
     LastStarts,
 }
 
@@ -164,6 +165,7 @@ async fn probe_all(
                         Some(_) => Concern::Witness,
                         None => Concern::Down,
                     };
+                    facts.crash_history = inventory.session.crash_history(&facts).await?;
                     last_start =
                         Some(inventory.session.last_start(&facts, own.as_ref(), concern).await?);
                 }

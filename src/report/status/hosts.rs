@@ -25,6 +25,8 @@ pub(crate) struct HostStatus {
     supervisor: Option<String>,
     /// Whether a process has its data open.
     is_running: Option<bool>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_crash_looping: bool,
     installed_version: Option<Version>,
     data_dir: Option<String>,
     free_bytes: Option<u64>,
@@ -79,6 +81,7 @@ impl HostStatus {
             Ok(facts) => Self {
                 supervisor: facts.supervisor.name().map(str::to_owned),
                 is_running: Some(facts.process.is_some()),
+                is_crash_looping: facts.crash_loop().is_some(),
                 warnings: (facts.lacks_etcdutl(&site.host).into_iter())
                     .chain(facts.lacks_host_program(&site.host))
                     .collect(),
@@ -101,7 +104,11 @@ pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
             None if status.failure.is_some() => "not seen".to_owned(),
             None => "unknown".to_owned(),
         };
-        let state = if status.is_running == Some(false) { ", etcd is down" } else { "" };
+        let state = match status.is_running {
+            _ if status.is_crash_looping => ", crash loop",
+            Some(false) => ", etcd is down",
+            _ => "",
+        };
         let is_alarming = status.certificate_days.is_some_and(|days| days < WARNING_DAYS);
         let cells = [
             code(&status.member).into(),

@@ -69,10 +69,14 @@ start_of_container() {
   }
 }
 
-# start_of_pod MANIFEST. The first name in a manifest is the pod's. The folder of its logs is called
-# NAMESPACE_NAME-NODE_UID, and has a file for each start.
+# pod_name MANIFEST. The first name in a manifest is the pod's.
+pod_name() {
+  sed -n 's/^  name: *\([a-z0-9.-]*\)$/\1/p' "$1" | head -n 1
+}
+
+# start_of_pod MANIFEST. The folder of its logs is called NAMESPACE_NAME-NODE_UID, and has a file for each start.
 start_of_pod() {
-  pod=$(sed -n 's/^  name: *\([a-z0-9.-]*\)$/\1/p' "$1" | head -n 1)
+  pod=$(pod_name "$1")
   newest=$(find /var/log/pods -path "*_$pod*/etcd/*.log" -newer "$1" -printf '%T@ %p\n' | sort -n | tail -n 1)
   if [ -z "$newest" ]; then
     journalctl -q -o cat -n 500 --unit kubelet --since "@$(stat -c %Y "$1")" | grep "^E.*${pod:-etcd}" | messages

@@ -1,0 +1,63 @@
+//! Reports members that keep crashing, even if they are up at the moment.
+
+use super::{Faults, Outage, Place};
+use crate::base::amount::age;
+use crate::base::finding::{Finding, code};
+use crate::base::help::Hint;
+use crate::evidence::hosts::{CrashLoop, ExitReason, Supervisor};
+use crate::plan::start_obstacles::Cause;
+
+impl Outage<'_> {
+    /// Returns a finding for each crash loop. If a fault already explains a loop, adds the loop to its evidence instead.
+    pub(super) fn report_crash_loops(&self, faults: &mut Faults<'_>) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for place in &self.places {
+            let Some((facts, _)) = place.seen else { continue };
+            let Some(crash_loop) = facts.crash_loop() else { continue };
+
+            if let Some((_, fault)) = faults.iter_mut().find(|(other, _)| other.site == place.site)
+                && (crash_loop.last.is_failed_start()
+                    || !matches!(fault.cause, Cause::Killed | Cause::Stopped | Cause::Unknown))
+            {
+                fault.evidence.push(place.at_host(&format!("crash loop: {crash_loop}")));
+            } else {
+                findings.push(finding(place, &facts.supervisor, crash_loop));
+            }
+        }
+        findings
+    }
+}
+
+fn finding(place: &Place<'_>, supervisor: &Supervisor, crash_loop: CrashLoop) -> Finding {
+    let last_exit = match crash_loop.last.exit {
+        ExitReason::Status(status) => Some(format!("exited with status {status}")),
+        ExitReason::Signal(9) => Some("was killed by SIGKILL".to_owned()),
+        ExitReason::Signal(signal) => Some(format!("was killed by signal {signal}")),
+        ExitReason::FatalError => Some("logged a fatal error".to_owned()),
+        ExitReason::Unknown => None,
+    };
+    let when = age(crash_loop.last.seconds_ago);
+    let host = format!("`{}`", place.site.host);
+
+    Finding::problem(code::CRASH_LOOP, format!("{} is in a crash loop", place.name))
+        .detail(place.at_host(&crash_loop.to_string()))
+        .details(last_exit.map(|how| format!("etcd {how} {when} ago")))
+        .help(Hint::new("find the cause in its log").run_on_host(log_command(supervisor)).at(host))
+}
+
+/// The command that prints the log of the last few processes.
+fn log_command(supervisor: &Supervisor) -> String {
+    match supervisor {
+        Supervisor::Unit(unit) => {
+            format!("sudo journalctl -n 500 -u {}", shell_words::quote(&unit.name))
+        }
+        Supervisor::Engine(standalone) => {
+            let container = &standalone.container;
+            let name = shell_words::join(container.names.first());
+            format!("sudo {} logs --tail 500 {name}", container.engine)
+        }
+        Supervisor::Kubelet(_) | Supervisor::Unknown => {
+            "sudo sh -c 'tail -n 100 /var/log/pods/*/etcd/*.log'".to_owned()
+        }
+    }
+}
