@@ -115,6 +115,8 @@ pub async fn run_session<B: Backend>(
         history: History::default(),
     };
     session.chores.api_servers.known = session.backend.hosts().control_plane();
+    let shown = plan.as_checked(Vec::new(), session.backend.hosts().checked());
+    session.chores.changed.canaries = shown.canaries().into_iter().cloned().collect();
     let result = Box::pin(session.run(options)).await;
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
     aftermath.warnings.append(&mut session.history.unverified);

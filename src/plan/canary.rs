@@ -6,11 +6,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::base::url::Urls;
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::config::Key;
 use crate::evidence::given_settings::settings_of;
+use crate::evidence::hosts::Drift;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
@@ -29,6 +31,8 @@ enum StartChange {
     PeerUrls,
     ClientUrls,
     Setting(Key, String),
+    /// Somebody has edited a setting on its host since it last started.
+    HostEdit(String),
 }
 
 impl Document {
@@ -103,6 +107,18 @@ impl Document {
             changes.insert(StartChange::Version(version));
         }
 
+        // Listeners and certificate paths differ between members, although the change is the same.
+        let generalize = |text: &str| {
+            text.replace(entry.peer_urls.first_host(), "HOST").replace(&*entry.name, "NAME")
+        };
+
+        if let Some(site) = start.member_id.and_then(|id| self.sites()?.of_member(id))
+            && let Ok(facts) = site.facts()
+        {
+            let edits = Drift::between(entry, &Urls::default(), facts).pending;
+            changes.extend(edits.iter().map(|edit| StartChange::HostEdit(generalize(edit))));
+        }
+
         // Without a record, any setting of the file may be new.
         let settings = if self.settings_base().is_none() && start.op().applies_settings() {
             settings_of(entry)
@@ -110,10 +126,7 @@ impl Document {
             self.changed_settings(start).into_iter().map(|change| (change.key, change.to)).collect()
         };
         for (key, value) in settings {
-            // Listeners and certificate paths differ between members, although the change is the same.
-            let value =
-                value.replace(entry.peer_urls.first_host(), "HOST").replace(&*entry.name, "NAME");
-            changes.insert(StartChange::Setting(key, value));
+            changes.insert(StartChange::Setting(key, generalize(&value)));
         }
         changes
     }

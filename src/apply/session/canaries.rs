@@ -92,7 +92,7 @@ impl<'a> CanaryGate<'a, '_> {
             return None;
         }
 
-        let canaries = plan.canaries();
+        let canaries = &self.changed.canaries;
         let may_wait = !plan.min_healthy_time().is_zero();
         let has_rolling_start = plan.rolling_starts().any(|start| start.id > self.steps_done);
         let mut watches = Vec::new();

@@ -15,11 +15,14 @@ use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::LiveMember;
+use crate::plan::Step;
 use crate::plan::job::Job;
 
 /// What a run knows about the members that have the change.
 #[derive(Debug, Default)]
 pub(super) struct ChangedMembers {
+    /// The starts of the canaries that the plan has shown.
+    pub canaries: Vec<Step>,
     /// The members that unfinished earlier runs have started, and that this run has not touched.
     pub inherited: BTreeMap<MemberId, StartedWith>,
     /// The starts that this run has sent, until their members serve.

@@ -171,13 +171,17 @@ fn a_member_that_joins_during_an_upgrade_may_miss_it() {
 }
 
 #[test]
-fn the_first_restart_is_a_canary_unless_the_plan_only_tunes() {
+fn each_distinct_change_has_a_canary() {
     let (mut bed, record) = settled("m1 m2 m3");
+    let canaries = |bed: &Bed| -> Vec<_> {
+        bed.refreshed(&record)
+            .canaries()
+            .iter()
+            .map(|step| step.action.member.to_string())
+            .collect()
+    };
     bed.ask_for("ETCD_SNAPSHOT_COUNT", "5000");
-    let tuning = bed.refreshed(&record);
-    assert_eq!((restarts(&tuning).len(), tuning.canary()), (3, None));
+    assert_eq!(canaries(&bed), ["m2"]);
     bed.store(3, "GOGC", "10");
-    for plan in [bed.refreshed(&record), Bed::restart().plan()] {
-        assert_eq!(plan.canary().map(|step| step.id), Some(1));
-    }
+    assert_eq!(canaries(&bed), ["m2", "m3"]);
 }
