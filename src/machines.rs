@@ -243,7 +243,11 @@ impl Machines {
     }
 
     fn without_secrets(&self, mut report: HostReport) -> HostReport {
-        for message in report.last_start.iter_mut().flat_map(|last| last.log.texts_mut()) {
+        for message in report
+            .last_start
+            .iter_mut()
+            .flat_map(|last| last.log.texts_mut().chain(&mut last.previous_error))
+        {
             *message = self.secrets.hide(message);
         }
         report

@@ -182,6 +182,13 @@ impl EtcdLog {
         Self { messages, was_asked_to_stop, is_fatal, earlier, complaints }
     }
 
+    /// Finds the fatal error of the last process but one, in a log of several starts.
+    pub(crate) fn previous_error(log: &str, secrets: &[String]) -> Option<Text> {
+        let (earlier, _) = BEGINNINGS.iter().find_map(|words| log.rsplit_once(words))?;
+        let previous = Self::read(&[earlier.to_owned()], secrets, None);
+        if previous.is_fatal { previous.messages.into_iter().next() } else { None }
+    }
+
     /// The log of a member that serves matters only for what it says of others.
     pub(crate) fn of_witness(self) -> Self {
         Self { complaints: self.complaints, ..Self::default() }
@@ -273,7 +280,9 @@ fn read_line(line: &str) -> Line {
         }
         _ => (Weight::Remark, line.trim().to_owned()),
     };
-    let ends_etcd = ["panic: ", "fatal error: "].iter().any(|words| text.starts_with(words))
+    let ends_etcd = ["panic: ", "fatal error: ", "SIGABRT: ", "SIGBUS: ", "SIGILL: ", "SIGSEGV: "]
+        .iter()
+        .any(|words| text.starts_with(words))
         || text.contains("permanently removed");
     let weight = if ends_etcd || has_any(&text, &REJECTIONS) { Weight::Fatal } else { weight };
     Line { weight, text, remote, time }
@@ -303,6 +312,14 @@ mod tests {
 
     fn read(lines: &[&str]) -> EtcdLog {
         EtcdLog::read(&[lines.join("\n")], &[], seconds("2026-01-02T03:05:00Z"))
+    }
+
+    #[test]
+    fn only_the_previous_process_explains_a_restart() {
+        let start = "etcd Version: 3.4.23\nconfiguring peer listeners\n";
+        let crashed = format!("{start}panic: out of range\n{start}");
+        assert_eq!(EtcdLog::previous_error(&crashed, &[]), Some("panic: out of range".into()));
+        assert_eq!(EtcdLog::previous_error(&(crashed + start), &[]), None);
     }
 
     #[test]

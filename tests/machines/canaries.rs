@@ -20,13 +20,13 @@ pub(crate) fn a_crash_stops_the_run(_: &Layout) {
     set_variable("ETCD_MAX_WALS", "7");
     operator::edit(|file| file["policy"]["minHealthyTime"] = "5m".into());
     // Go prints the signal and its stacks, as it does after a segmentation fault.
-    for signal in ["ABRT", "KILL"] {
+    for (signal, cause) in [("ABRT", "SIGABRT"), ("KILL", "10.77.0.11")] {
         let run = Run::start(&format!("apply -f {TOPOLOGY} --yes"));
         wait_for("the watch", || {
             fs::read_to_string(desk().join("stderr")).unwrap().contains("watching h1").then_some(())
         });
         bed::run(1, &format!("kill -{signal} {}", process(1)));
-        run.finish().expect(5).mentions(&["E0456", "Stopped after 1 of 4 steps"]);
+        run.finish().expect(5).mentions(&["E0456", cause, "Stopped after 1 of 4 steps"]);
         assert_eq!([2, 3].map(process), others);
     }
 

@@ -1,6 +1,6 @@
 //! Why a member that served has lost its process.
 
-use super::last_words::describe_last_exit;
+use super::last_words::{describe_last_exit, quoted};
 use super::log_patterns::cause_in;
 use crate::base::text::Text;
 use crate::evidence::hosts::HostReport;
@@ -11,13 +11,17 @@ pub(crate) fn describe_crash(report: &HostReport) -> Vec<Text> {
     let (Ok(facts), Some(last)) = (report.site.facts(), &report.last_start) else {
         return Vec::new();
     };
-    if !last.state.has_ended() {
-        return Vec::new();
-    }
 
-    // The warnings of a process that was killed are not why it ended.
-    let logged = cause_in(&last.log).map_or(Cause::Unknown, |(cause, _)| cause);
-    let cause = if last.log.is_fatal { logged } else { Cause::Killed };
-    let lines = describe_last_exit(facts, last, cause);
+    let lines = if last.state.has_ended() {
+        // The warnings of a process that was killed are not why it ended.
+        let logged = cause_in(&last.log).map_or(Cause::Unknown, |(cause, _)| cause);
+        let cause = if last.log.is_fatal { logged } else { Cause::Killed };
+        describe_last_exit(facts, last, cause)
+    } else {
+        let crash = facts.crash_history.as_ref().and_then(|history| history.crashes.last());
+        let error =
+            last.previous_error.as_ref().map(|error| format!("it logged: {}", quoted(error)));
+        crash.and_then(|crash| crash.describe()).into_iter().chain(error).collect()
+    };
     lines.iter().map(|line| format!("`{}`: {line}", report.site.host).into()).collect()
 }

@@ -1,10 +1,9 @@
 //! Reports members that keep crashing, even if they are up at the moment.
 
 use super::{Faults, Outage, Place};
-use crate::base::amount::age;
 use crate::base::finding::{Finding, code};
 use crate::base::help::Hint;
-use crate::evidence::hosts::{CrashLoop, ExitReason, Supervisor};
+use crate::evidence::hosts::{CrashLoop, Supervisor};
 use crate::plan::start_obstacles::Cause;
 
 impl Outage<'_> {
@@ -29,19 +28,11 @@ impl Outage<'_> {
 }
 
 fn finding(place: &Place<'_>, supervisor: &Supervisor, crash_loop: CrashLoop) -> Finding {
-    let last_exit = match crash_loop.last.exit {
-        ExitReason::Status(status) => Some(format!("exited with status {status}")),
-        ExitReason::Signal(9) => Some("was killed by SIGKILL".to_owned()),
-        ExitReason::Signal(signal) => Some(format!("was killed by signal {signal}")),
-        ExitReason::FatalError => Some("logged a fatal error".to_owned()),
-        ExitReason::Unknown => None,
-    };
-    let when = age(crash_loop.last.seconds_ago);
     let host = format!("`{}`", place.site.host);
 
     Finding::problem(code::CRASH_LOOP, format!("{} is in a crash loop", place.name))
         .detail(place.at_host(&crash_loop.to_string()))
-        .details(last_exit.map(|how| format!("etcd {how} {when} ago")))
+        .details(crash_loop.last.describe())
         .help(Hint::new("find the cause in its log").run_on_host(log_command(supervisor)).at(host))
 }
 

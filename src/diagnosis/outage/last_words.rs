@@ -123,7 +123,7 @@ fn has_logged(peer: &Place<'_>, complaint: &Complaint) -> Text {
 }
 
 /// Go puts the cause of an error at its end, so a long message loses its middle.
-fn quoted(message: &Text) -> String {
+pub(super) fn quoted(message: &Text) -> String {
     let text = message.as_str();
     if text.len() <= QUOTED_BYTES {
         return text.to_owned();

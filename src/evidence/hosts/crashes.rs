@@ -75,6 +75,18 @@ impl CrashHistory {
 }
 
 impl Crash {
+    /// Says how and when the process ended, if that is known.
+    pub(crate) fn describe(self) -> Option<String> {
+        let how = match self.exit {
+            ExitReason::Status(status) => format!("exited with status {status}"),
+            ExitReason::Signal(9) => "was killed by SIGKILL".to_owned(),
+            ExitReason::Signal(signal) => format!("was killed by signal {signal}"),
+            ExitReason::FatalError => "logged a fatal error".to_owned(),
+            ExitReason::Unknown => return None,
+        };
+        Some(format!("etcd {how} {} ago", age(self.seconds_ago)))
+    }
+
     /// Whether etcd exited by itself during its startup.
     pub(crate) fn is_failed_start(self) -> bool {
         matches!(self.exit, ExitReason::Status(_) | ExitReason::FatalError)

@@ -55,7 +55,7 @@ pub(crate) struct HostFacts {
     /// The process that has the data open.
     #[serde(skip_serializing_if = "is_default")]
     pub process: Option<RunningEtcd>,
-    /// The recent crashes, if there are any. Only `status` and `doctor` read them, so plans and recordings have none.
+    /// The recent crashes, if there are any. They are read only for a diagnosis, so plans and recordings have none.
     #[serde(skip_serializing_if = "is_default")]
     #[schemars(skip)]
     pub crash_history: Option<Box<CrashHistory>>,

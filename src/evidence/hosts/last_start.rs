@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::json::is_default;
+use crate::base::text::Text;
 use crate::evidence::etcd_log::{Callers, EtcdLog};
 use crate::evidence::hosts::{Owner, Site};
 
@@ -30,6 +31,9 @@ pub(crate) struct LastStart {
     pub is_retried: bool,
     /// Of a member that serves, only what it says of others, and only if one of them does not serve.
     pub log: EtcdLog,
+    /// The fatal error of the process before this one, if the supervisor has restarted etcd after a crash.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub previous_error: Option<Text>,
     #[serde(skip_serializing_if = "is_default")]
     pub callers: Callers,
     /// Whether etcd could not open the database, as far as its header and its size show.

@@ -211,6 +211,7 @@ impl<'a> Probed<'a> {
     pub(super) async fn report(mut self, peers: &BTreeSet<&str>) -> Result<HostReport, Finding> {
         let (own, as_it_is) = (self.found.installation.as_ref(), &StartSettings::planned(&[]));
         self.inventory.add_readiness(&self.target, &mut self.facts, own, as_it_is, peers).await?;
+        self.facts.crash_history = self.inventory.session.crash_history(&self.facts).await?;
         let last_start = self.inventory.session.last_start(&self.facts, own, Concern::Down).await?;
         let last_start = Some(last_start);
         Ok(HostReport { site: self.target.site(Ok(self.facts)), last_start })

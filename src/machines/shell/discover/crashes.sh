@@ -44,3 +44,14 @@ pod_events() {
     tail -n "$LINES_READ" "$file" | cut -d ' ' -f 4- | messages
   done
 }
+
+# unit_log UNIT. Go's stack traces may come between a fatal error and the next start.
+unit_log() {
+  journalctl -q -a -o cat -n $((LINES_READ * 3)) --unit "$1" | messages
+}
+
+# container_log ENGINE CONTAINER
+container_log() {
+  ENGINE=$1
+  engine_runs && ask_engine logs --tail $((LINES_READ * 3)) -- "$2" 2>&1 | messages
+}

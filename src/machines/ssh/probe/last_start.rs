@@ -66,6 +66,13 @@ impl Session<'_> {
             sleep(Duration::from_secs(1)).await;
             last = self.read_last_start(facts, &secrets).await?;
         }
+        if facts.crash_history.is_some()
+            && !last.state.has_ended()
+            && let Some(question) = log_of_recent_starts(&facts.supervisor)
+        {
+            let log = self.ask_one(question).await?.all("log").collect::<Vec<_>>().join("\n");
+            last.previous_error = EtcdLog::previous_error(&log, &secrets);
+        }
         Ok(last)
     }
 
@@ -141,6 +148,7 @@ impl Session<'_> {
                 || container.get("status") == Some("restarting")
                 || matches!(facts.supervisor, Supervisor::Kubelet(_)),
             log,
+            previous_error: None,
             callers,
             is_database_damaged: is_damaged(answers.to(&Topic::Database)),
             open_files: (number(process, "files").zip(number(process, "limit")))
@@ -149,6 +157,20 @@ impl Session<'_> {
             unused_data: Vec::new(),
             exceeded_timeout: exceeded_timeout(unit),
         })
+    }
+}
+
+fn log_of_recent_starts(supervisor: &Supervisor) -> Option<String> {
+    match supervisor {
+        Supervisor::Unit(unit) => Some(question("unit_log", [&unit.name])),
+        Supervisor::Kubelet(pod) => Some(question("pod_events", [&pod.manifest])),
+        Supervisor::Engine(_) | Supervisor::Unknown => {
+            let container = supervisor.container()?;
+            Some(question(
+                "container_log",
+                [&container.engine.to_string(), container.names.first()?],
+            ))
+        }
     }
 }
 
