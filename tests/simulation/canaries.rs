@@ -1,6 +1,11 @@
 //! Which members a run watches, and what happens after one has failed.
 
+use etcdplan::internal::Exit;
+
 use crate::guards::last_output;
+use crate::operator::Life;
+use crate::story::Story;
+use crate::world::SECOND;
 
 fn watches(story: &str) -> Vec<String> {
     let printed = last_output(story);
@@ -92,5 +97,29 @@ fn a_retry_without_steps_still_reports_rejected_writes() {
         ));
         assert!(printed.contains("E0457") && !printed.ends_with("exit code 0"), "{printed}");
         assert!(!printed.contains("running the `afterStart` hook"), "{printed}");
+    }
+}
+
+#[test]
+fn a_new_member_that_rejects_writes_can_be_removed_again() {
+    let bad = "cluster m1 m2 m3 version=3.6 poison=setting/rejects-writes/0\n\
+               file m1 m2 m3 m4 m5 version=3.6 heartbeat=166\napply";
+    assert!(last_output(bad).contains("undo the change, or"));
+    let printed = last_output(&format!("{bad}\nfile m1 m2 m3 version=3.6\napply"));
+    assert!(printed.contains("remove m4") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn a_clock_step_is_not_a_crash() {
+    for (driver, is_unchecked) in [("process", false), ("exec", true)] {
+        let story: Story =
+            format!("{CLUSTER} driver={driver}\napply --restart m2").parse().unwrap();
+        let mut life = Life::new(&story);
+        life.world.clock_steps_at = Some(life.world.now + 7 * SECOND);
+        life.live(&story.lines[0]);
+
+        let (_, output) = life.last.unwrap();
+        assert_eq!(output.exit, Some(Exit::Done), "{output:?}");
+        assert_eq!(output.mentions("may be a clock step"), is_unchecked, "{output:?}");
     }
 }

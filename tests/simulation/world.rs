@@ -62,6 +62,8 @@ pub struct World {
     /// Whether each member that joins gets a snapshot, and then stalls.
     pub joins_stall: bool,
     pub poison: Option<Poison>,
+    /// When the hosts' clocks jump a minute ahead, which changes the start time that each process reports.
+    pub clock_steps_at: Option<Duration>,
     /// How long an inhibitor delays each requested reboot.
     pub shutdown_delay: Duration,
     /// What must never happen, as the world has seen it.

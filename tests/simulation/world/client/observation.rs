@@ -2,7 +2,7 @@
 
 use crate::story::release;
 use crate::world::client::{Answer, EPOCH, no_answer};
-use crate::world::{Host, Power, Replica, World, host_number};
+use crate::world::{Host, Power, Replica, SECOND, World, host_number};
 use etcdplan::amount::Size;
 use etcdplan::finding::Finding;
 use etcdplan::internal::LAST_APPLY_KEY;
@@ -116,6 +116,8 @@ impl World {
             (Role::Voter, Some(_)) => Health::Healthy,
             (Role::Voter, None) => Health::Leaderless,
         };
+        let has_stepped = self.clock_steps_at.is_some_and(|time| time <= self.now);
+        let clock_step = u32::from(has_stepped) * 60 * SECOND;
         LiveMember {
             health,
             version: Some(release(process.minor)),
@@ -123,7 +125,7 @@ impl World {
             lag: Some(replica.index.saturating_sub(data.replica.index)),
             db_size: Some(Size(data.file_size)),
             quota: Some(Size(process.settings.quota)),
-            started_at: (EPOCH + process.started_at).as_millis().try_into().ok(),
+            started_at: (EPOCH + process.started_at + clock_step).as_millis().try_into().ok(),
             ..member
         }
     }
