@@ -45,7 +45,7 @@
 //! The public items are those of earlier releases, and no new one is added. Where the engine knows more than a
 //! released type can hold, the released function is a thin front in `compat/`.
 //!
-//! # Nine laws
+//! # Ten laws
 //!
 //! They hold for every kind of plan and every driver. The simulation has them as its invariants, and one test on real
 //! servers runs the first six as a matrix.
@@ -61,6 +61,7 @@
 //! | The plan is the whole truth. | `apply/run.rs` sends only its steps, and `plan/hooks.rs` places the hooks |
 //! | Done means seen. | `plan/progress/done.rs`, `apply/ending.rs` |
 //! | Looking does no harm. | `gather/` sends no call and no job |
+//! | A bad change stops early. | `apply/session/canaries.rs`, `apply/crashes.rs`, `apply/session/write_check.rs` |
 //!
 //! # Layers
 //!
@@ -121,6 +122,7 @@
 //! | running | What does a run do next, and how long does it wait? | `apply/run.rs`, `apply/run/how_long_to_wait.rs` |
 //! | | Which errors are retried? | `is_retryable` in `apply/run/how_long_to_wait.rs` |
 //! | | What does it do around a step, and in which order? | `apply/session/chores.rs` |
+//! | | Which members are canaries, and what waits for them? | `plan/canary.rs`, `apply/session/canaries.rs` |
 //! | | When does a run take the lock? | `apply/session/when_to_lock.rs` |
 //! | | Which hook runs when, also after a failure? | `plan/hooks.rs`, `apply/session/hooks.rs` |
 //! | | How is a host rebooted, and only once? | `plan/reboots.rs`, `apply/session/reboot.rs` |
