@@ -107,7 +107,7 @@ fn only_a_setting_that_blocks_requests_needs_action() {
         with("idle", &[("/members/*/settings/shared", json!({ "ETCD_MAX_REQUEST_BYTES": bytes }))])
     };
     assert_eq!(with_limit("0"), ["problem: a setting of m1, m2, m3 blocks requests"]);
-    assert_eq!(with_limit("200"), ["note: a setting of m1, m2, m3 is probably a mistake"]);
+    assert_eq!(with_limit("2000"), ["note: a setting of m1, m2, m3 is probably a mistake"]);
 }
 
 #[test]

@@ -77,6 +77,9 @@ fn missing_retention(settings: &MemberSettings) -> Option<SettingProblem> {
 fn implausible_retention(settings: &MemberSettings) -> Option<SettingProblem> {
     let (mode, value) = (settings.get(MODE), settings.get(RETENTION)?);
     let (effect, kept) = match Retention::parse(mode, value)? {
+        Retention::Seconds(_) if value.starts_with('-') => {
+            (Risky, "no history, and can crash etcd".to_owned())
+        }
         Retention::Seconds(seconds) if seconds > MOST_SECONDS => (EndlessRetention, age(seconds)),
         Retention::Revisions(count @ MOST_REVISIONS..) => {
             (EndlessRetention, format!("{count} revisions"))

@@ -57,7 +57,7 @@ fn log_rotation(settings: &MemberSettings) -> Option<SettingProblem> {
 }
 
 fn log_outputs(settings: &MemberSettings) -> Option<SettingProblem> {
-    let outputs = settings.list(OUTPUTS);
+    let outputs = BTreeSet::from_iter(settings.list(OUTPUTS));
     if outputs.len() < 2 || !outputs.contains(&"default") {
         return None;
     }
@@ -67,7 +67,10 @@ fn log_outputs(settings: &MemberSettings) -> Option<SettingProblem> {
 }
 
 fn jwt_key(settings: &MemberSettings) -> Option<SettingProblem> {
-    if settings.get("ETCD_AUTH_TOKEN") != Some("jwt") {
+    let options = settings.list("ETCD_AUTH_TOKEN");
+    let has_key =
+        options.iter().any(|it| it.starts_with("pub-key=") || it.starts_with("priv-key="));
+    if options.first() != Some(&"jwt") || has_key {
         return None;
     }
 

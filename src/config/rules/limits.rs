@@ -6,8 +6,8 @@ use super::{MemberSettings, SettingProblem};
 /// The smallest encoded put: a one-byte key, no value, and the request id that etcd adds.
 const SMALLEST_WRITE_BYTES: u64 = 16;
 
-/// The least that a member's announcement of itself takes, besides its client URLs.
-const ANNOUNCEMENT_BYTES: u64 = 28;
+/// The progress record of any apply is larger than this, so a run with such a limit is certain to fail.
+const TOO_SMALL_FOR_RECORDS: u64 = 1024;
 
 /// etcd converts its limits to signed integers, so a larger one becomes negative.
 const LARGEST_LIMIT: u64 = i64::MAX.unsigned_abs();
@@ -31,9 +31,11 @@ fn request_size(settings: &MemberSettings) -> Option<SettingProblem> {
     const NAME: &str = "ETCD_MAX_REQUEST_BYTES";
 
     let bytes = settings.number(NAME)?;
-    let usable = smallest_usable_limit(settings)..=LARGEST_LIMIT - GRPC_OVERHEAD_BYTES;
+    let usable = SMALLEST_WRITE_BYTES..=LARGEST_LIMIT - GRPC_OVERHEAD_BYTES;
     let (effect, rejected) = if !usable.contains(&bytes) {
         (BlocksRequests, "every write".to_owned())
+    } else if bytes <= TOO_SMALL_FOR_RECORDS {
+        (BlocksRequests, format!("writes larger than {bytes} bytes, including etcdplan's own"))
     } else if bytes < SMALL_BYTES {
         (Risky, format!("writes larger than {bytes} bytes"))
     } else {
@@ -44,17 +46,6 @@ fn request_size(settings: &MemberSettings) -> Option<SettingProblem> {
     let remedy =
         "give the limit in bytes; the default is 1572864, and there is no value for unlimited";
     Some(SettingProblem::new(effect, problem, remedy))
-}
-
-/// The smallest limit that lets a write succeed. From 3.6, a member serves only once it has announced itself, and that
-/// request must fit too (`publishV3`).
-fn smallest_usable_limit(settings: &MemberSettings) -> u64 {
-    if settings.version.is_none_or(|version| version.minor < 6) {
-        return SMALLEST_WRITE_BYTES;
-    }
-
-    let urls = settings.get("ETCD_ADVERTISE_CLIENT_URLS").unwrap_or_default();
-    ANNOUNCEMENT_BYTES + u64::try_from(urls.len()).unwrap_or_default()
 }
 
 /// Checks the limit of `checkTxnRequest` in `v3rpc/key.go`.

@@ -36,7 +36,7 @@ fn a_limit_that_blocks_writes_is_refused_only_when_it_is_introduced() {
     store_everywhere(&mut bed, LIMIT, "0");
     assert_eq!(verdict(&bed), "W0143");
 
-    bed.ask_for(LIMIT, "200");
+    bed.ask_for(LIMIT, "2000");
     assert_eq!(verdict(&bed), "W0143");
 
     bed.ask_for(LIMIT, "");
