@@ -104,12 +104,15 @@ fn min_healthy_time(file: &mut Value, out: &mut Findings) -> Option<TimeSpan> {
     let value = remove(file, "/policy", KEY);
     report_misspelt(file, "/policy", &[KEY], out);
 
-    let span = serde_json::from_value(value?).ok();
+    // `1M` is a month, and no timeout would end that wait.
+    let span = serde_json::from_value(value?)
+        .ok()
+        .filter(|span| *span <= TimeSpan::minutes::<{ 24 * 60 }>());
     if span.is_none() {
         out.invalid_value(
             "/policy",
             KEY,
-            "write a duration such as `30s`, or `0s` to turn the wait off",
+            "write a duration of up to a day, such as `30s` or `2m`, or `0s` to turn the wait off",
         );
     }
     span
