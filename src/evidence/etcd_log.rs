@@ -184,9 +184,13 @@ impl EtcdLog {
 
     /// Finds the fatal error of the last process but one, in a log of several starts.
     pub(crate) fn previous_error(log: &str, secrets: &[String]) -> Option<Text> {
-        let (earlier, _) = BEGINNINGS.iter().find_map(|words| log.rsplit_once(words))?;
-        let previous = Self::read(&[earlier.to_owned()], secrets, None);
-        if previous.is_fatal { previous.messages.into_iter().next() } else { None }
+        let fatal_error = |log: &str| {
+            let last = Self::read(&[log.to_owned()], secrets, None);
+            if last.is_fatal { last.messages.into_iter().next() } else { None }
+        };
+        // The new process may not have logged its start yet.
+        fatal_error(log)
+            .or_else(|| fatal_error(BEGINNINGS.iter().find_map(|words| log.rsplit_once(words))?.0))
     }
 
     /// The log of a member that serves matters only for what it says of others.

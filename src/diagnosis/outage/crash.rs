@@ -6,13 +6,13 @@ use crate::base::text::Text;
 use crate::evidence::hosts::HostReport;
 use crate::plan::start_obstacles::Cause;
 
-/// Says how the process ended, and what it logged last. Empty if the host does not show that.
+/// Says how the process ended, and what etcd logged last. Empty if the host does not show that.
 pub(crate) fn describe_crash(report: &HostReport) -> Vec<Text> {
     let (Ok(facts), Some(last)) = (report.site.facts(), &report.last_start) else {
         return Vec::new();
     };
 
-    let lines = if last.state.has_ended() {
+    let lines = if last.state.has_ended() && last.previous_error.is_none() {
         // The warnings of a process that was killed are not why it ended.
         let logged = cause_in(&last.log).map_or(Cause::Unknown, |(cause, _)| cause);
         let cause = if last.log.is_fatal { logged } else { Cause::Killed };

@@ -84,7 +84,7 @@ impl Crash {
             ExitReason::FatalError => "logged a fatal error".to_owned(),
             ExitReason::Unknown => return None,
         };
-        Some(format!("etcd {how} {} ago", age(self.seconds_ago)))
+        Some(format!("{} ago, etcd {how}", age(self.seconds_ago)))
     }
 
     /// Whether etcd exited by itself during its startup.

@@ -66,8 +66,11 @@ impl Session<'_> {
             sleep(Duration::from_secs(1)).await;
             last = self.read_last_start(facts, &secrets).await?;
         }
-        if facts.crash_history.is_some()
-            && !last.state.has_ended()
+        // The kubelet may start the next container between two questions, so a pod's history can lack its last crash.
+        let may_have_restarted =
+            facts.crash_history.is_some() || matches!(facts.supervisor, Supervisor::Kubelet(_));
+        if may_have_restarted
+            && !last.log.is_fatal
             && let Some(question) = log_of_recent_starts(&facts.supervisor)
         {
             let log = self.ask_one(question).await?.all("log").collect::<Vec<_>>().join("\n");
