@@ -202,9 +202,13 @@ pub(super) fn with_remedies(
     plan: &Document,
     live: &Observation,
 ) -> Finding {
-    // No restart can be planned during an election, and that of a running member would come after all joins.
+    // No restart can be planned during an election, and with fewer than three voters it needs more flags. That of a
+    // running member would come after all joins.
     let is_down = live.members.iter().any(|it| plan.name(it) == *member && !it.health.may_run());
-    if live.leader.is_none() || (!is_down && plan.has_step(Op::changes_members)) {
+    if live.leader.is_none()
+        || live.voters().count() < 3
+        || (!is_down && plan.has_step(Op::changes_members))
+    {
         return failure.help("undo the change, or fix the cause and restart etcd on that host, then apply the file again");
     }
 

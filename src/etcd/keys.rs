@@ -6,7 +6,8 @@ use etcd_client::{Client, Compare, CompareOp, Error, GetOptions, Txn, TxnOp};
 use tonic::Code;
 
 use super::lock::{LOCK_IS_LOST, is_alarm};
-use super::{Cluster, error_message, is_auth_error, timeouts};
+use super::login::has_expired;
+use super::{Cluster, error_message, timeouts};
 use crate::base::url::Url;
 
 /// Which keys are read.
@@ -93,7 +94,7 @@ impl Cluster {
             matches!(&error, Error::GRpcStatus(status) if status.code() == Code::InvalidArgument);
         Err(if is_alarm(&message) || self.is_denied(endpoint, &message) {
             WriteError::Impossible(message)
-        } else if is_invalid && !is_auth_error(&message) && !message.contains("auth store") {
+        } else if is_invalid && !has_expired(&error) {
             WriteError::Rejected(message)
         } else {
             WriteError::Transient(message)

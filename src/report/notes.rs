@@ -5,6 +5,7 @@ use crate::base::finding::Finding;
 use crate::base::finding::code::{HOST_DRIFT, NO_SPARE_VOTER};
 use crate::base::text::Text;
 use crate::cluster::op::Op;
+use crate::diagnosis::listed;
 use crate::plan::Summary;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
@@ -71,11 +72,11 @@ fn canary_note(plan: &Document) -> Option<Text> {
         return None;
     }
 
-    let names: Vec<&str> = canaries.iter().map(|start| &*start.action.member).collect();
+    let names: Vec<_> = canaries.iter().map(|start| start.action.member.clone()).collect();
     let mut later_steps = plan.steps.iter().skip(first.id);
     let moves_leader = later_steps.any(|step| matches!(step.op(), Op::MoveLeader { .. }));
     let leader = if moves_leader { ", and so must the new leader" } else { "" };
-    Some(format!("Canary: {} must stay healthy for {time}{leader}.", names.join(", ")).into())
+    Some(format!("Canary: {} must stay healthy for {time}{leader}.", listed(&names)).into())
 }
 
 /// Only the hosts can show that everything matches. Other notes and warnings say what was left out.

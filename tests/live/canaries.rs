@@ -13,9 +13,10 @@ fn members_folder(desk: &Desk) -> PathBuf {
     desk.folder.path().join("sandbox/members")
 }
 
-/// How many members have another process than `before`.
+/// How many members have lost the process that they had `before`.
 fn restarted(desk: &Desk, before: &[String]) -> usize {
-    pids(&members_folder(desk)).iter().filter(|pid| !before.contains(pid)).count()
+    let now = pids(&members_folder(desk));
+    before.iter().filter(|pid| !now.contains(pid)).count()
 }
 
 #[test]
@@ -24,7 +25,7 @@ fn rejected_writes_stop_each_retry_but_not_the_revert() {
         let desk = Desk::with_sandbox(&program);
         let before = pids(&members_folder(&desk));
         desk.edit("topology.yaml", "next.yaml", |file| {
-            file["host"]["env"]["ETCD_MAX_REQUEST_BYTES"] = "500".into();
+            file["host"]["env"]["ETCD_MAX_REQUEST_BYTES"] = "1200".into();
             file["policy"]["minHealthyTime"] = "0s".into();
         });
 
