@@ -5,7 +5,7 @@ pub(crate) mod planning;
 pub(crate) mod remains;
 pub(crate) mod status;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use futures_util::future::{OptionFuture, join_all};
@@ -14,10 +14,15 @@ use crate::backend::keys::{installs, last_apply, out_of_service};
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
+use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 use crate::evidence::features::Features;
 use crate::evidence::hosts;
+use crate::evidence::originals::HostSettings;
 use crate::evidence::recording::{Evidence, Recording};
+use crate::evidence::settings_record::SettingsRecord;
+use crate::plan::diff::pair::fits;
+use crate::plan::job::Job;
 use crate::plan::progress::interrupted_move;
 use crate::topology::{Hook, Hooks, MemberSpec, Topology};
 
@@ -62,6 +67,8 @@ pub(crate) async fn recording(
     );
     let has_hook = |hook| wanted.is_some_and(|wanted| wanted.hooks.program(hook).is_some());
     let unread = installs.as_ref().err().filter(|_| has_hook(Hook::Install));
+    let unread_keys = settings.as_ref().err().cloned();
+    let SettingsRecord { given, originals } = settings.unwrap_or_default();
     let evidence = Evidence {
         checks: unread.into_iter().cloned().collect(),
         databases: cluster.databases(),
@@ -72,8 +79,10 @@ pub(crate) async fn recording(
         listening: listening.unwrap_or_default(),
         removed_corrupt: cluster.removed_corrupt(&live).await,
         intent: last_apply::intent(cluster, &live).await?,
-        unread_keys: settings.as_ref().err().cloned(),
-        settings: settings.unwrap_or_default(),
+        unread_keys,
+        settings: given,
+        originals,
+        local_settings: wanted.map(|file| local_settings(file, &live)).unwrap_or_default(),
         out_of_service: if has_hook(Hook::AfterStart) {
             out_of_service::read(cluster, &live).await
         } else {
@@ -102,6 +111,21 @@ pub(crate) async fn recording(
     Ok(now)
 }
 
+/// The settings of the members that run on this machine.
+fn local_settings(
+    file: &TopologyFile<'_, impl HostOperations>,
+    live: &Observation,
+) -> BTreeMap<MemberId, HostSettings> {
+    let mut all = BTreeMap::new();
+    for entry in &file.topology.members {
+        for member in live.members.iter().filter(|member| fits(entry, member)) {
+            let job = Job { live: Some(member.clone()), ..Job::at_home(entry) };
+            all.extend(file.hosts.local_settings(&job).map(|settings| (member.id, settings)));
+        }
+    }
+    all
+}
+
 /// No member answers while the only voter is down for a move. The last observation is then read from its new host.
 async fn look_during_move(
     hosts: Option<&impl HostOperations>,
@@ -119,7 +143,7 @@ pub(crate) async fn host_facts(
     hosts: &impl HostOperations,
     now: &Recording,
 ) -> Option<hosts::Sites> {
-    hosts.facts(&interrupted_move::members_on_hosts(now), &now.evidence.settings).await
+    hosts.facts(&interrupted_move::members_on_hosts(now), &now.evidence.recorded_settings()).await
 }
 
 /// The URLs of the file at which something accepts connections, although no live member has them.

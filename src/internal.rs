@@ -60,16 +60,20 @@ pub use crate::evidence::comparison::{Agreement, Verification};
 pub use crate::evidence::databases::Database;
 pub use crate::evidence::disks::DiskInspections;
 pub use crate::evidence::features::Features;
-pub use crate::evidence::given_settings::GivenSettings;
 pub use crate::evidence::hosts::{
     ApiReadiness, ApiServer, ControlPlane, HostReport, HostSection, Sites,
+};
+pub use crate::evidence::originals::{
+    HostSettings, ManagedSettings, OriginalsFile, StartOriginals,
 };
 pub use crate::evidence::process::{ProcessCounters, ProcessIds};
 pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
+pub use crate::evidence::settings_record::SettingsBase;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
 pub use crate::gather::status::status_findings;
 pub use crate::machines::data_owner::{Inspected, check_before_start, check_owner};
+pub use crate::machines::local_settings::LocalSettings;
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
 pub use crate::plan::preflight::review_findings;
 

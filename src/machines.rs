@@ -22,6 +22,7 @@ mod exec;
 mod force_new_cluster;
 mod hooks;
 mod local;
+pub(crate) mod local_settings;
 mod manual;
 mod process;
 mod reboot;
@@ -44,11 +45,12 @@ use crate::base::text::{Say, Text};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
-use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{ControlPlane, HostReport, Sites};
+use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
 use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::Secrets;
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::document::Document;
 // The released type has the name `Job` in this module.
 use crate::plan::job::Job as HostJob;
@@ -135,10 +137,26 @@ impl Machines {
     pub(crate) async fn host_facts(
         &self,
         live: &Observation,
-        given: &GivenSettings,
+        recorded: &SettingsBase,
     ) -> Option<Sites> {
         let HostDriver::Ssh(ssh) = &self.driver else { return None };
-        Some(ssh.host_facts(live, given).await)
+        Some(ssh.host_facts(live, recorded).await)
+    }
+
+    /// The settings of a job's member, if it runs on this machine.
+    pub(crate) fn local_settings(&self, job: &HostJob) -> Option<HostSettings> {
+        let HostDriver::Process(process) = &self.driver else { return None };
+        let job = &self.revealed(job);
+        Some(process.settings(job).without_secrets(job))
+    }
+
+    /// The originals that a start will keep on its host.
+    pub(crate) fn originals(&self, start: &HostJob) -> StartOriginals {
+        let originals = match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.originals.get(&start.member).cloned(),
+            _ => self.local_settings(start).map(|host| host.originals_for(&start.managed)),
+        };
+        originals.unwrap_or_default()
     }
 
     /// Inspects the data directory of each member in the file.
@@ -340,6 +358,7 @@ impl Machines {
 
     /// Inspects the data directory of a job's member, and adds to `states` what else the host shows.
     async fn inspect(&self, job: &HostJob, states: &mut HostStates) -> Result<Inspected, Finding> {
+        states.settings.extend(self.local_settings(job).map(|own| (job.member.clone(), own)));
         let job = &self.revealed(job);
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.inspect(job, states).await,

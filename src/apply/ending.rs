@@ -21,6 +21,7 @@ use crate::etcd::LockAttempt;
 use crate::etcd::lock::key_unavailable;
 use crate::evidence::databases::{may_be_full, nearly_full};
 use crate::evidence::intent::LAST_APPLY_KEY;
+use crate::evidence::settings_record::SettingsBase;
 use crate::gather::look::look;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
@@ -306,7 +307,7 @@ pub async fn end_without_run(
         return Some(Exit::Done);
     }
     let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
-    let has_found_settings = plan.settings_base().is_some_and(|base| !base.found.is_empty());
+    let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates);
     let is_last_apply = supersedes || has_found_settings;
     if (is_last_apply || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
         && let Err(why) = update_records(plan, is_last_apply, cluster).await
@@ -401,7 +402,7 @@ async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), 
         ));
     };
     let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
-    plan.add_found_settings(&mut settings);
+    plan.update_record(&mut settings);
     let earlier = last_apply::change(cluster, &now).await.unwrap_or_default();
     last_apply::write(
         cluster,

@@ -6,9 +6,12 @@ use crate::base::finding::{Finding, code};
 use crate::evidence::intent::Intent;
 use crate::evidence::reviewed_scope::Scope;
 use crate::plan::document::Document;
+use crate::plan::host_settings::reverts;
 
 const DIFFERS: &str =
     "the cluster, the file or the flags differ from those of the review, so nothing was changed";
+const OTHER_ORIGINALS: &str =
+    "the hosts' settings differ from the record that was reviewed, so nothing was changed";
 const WITHOUT_OLD_VALUES: &str = "the expected id does not cover the old values of the settings, so the change must be \
     planned again: those values were changed or recorded after the review, or the id is from an earlier etcdplan";
 
@@ -21,7 +24,11 @@ pub async fn check_is_expected(
     let scope = plan.scope();
     let was_saved_so =
         plan.change_id() == Some(expected) && plan.scope_by_record().id() == expected;
-    if !plan.applyable || !plan.needs_run() || scope.id() == expected || was_saved_so {
+    let has_other_originals = plan.settings_base().is_some_and(|base| !base.corrected.is_empty())
+        && plan.topology.driver.capabilities().probes_hosts
+        && !plan.is_recovery();
+    let does_nothing = !plan.needs_run() && !has_other_originals;
+    if !plan.applyable || does_nothing || scope.id() == expected || was_saved_so {
         return Ok(());
     }
     // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
@@ -37,14 +44,16 @@ pub async fn check_is_expected(
     };
     let cause =
         if scope.id_without_old_values() == expected { WITHOUT_OLD_VALUES } else { DIFFERS };
-    Err(Finding::refusal(code::OTHER_CHANGE, message)
+    let refusal = Finding::refusal(code::OTHER_CHANGE, message)
         .detail(format!("expected: {expected}"))
-        .detail(format!("this plan: {}", scope.id()))
-        .detail(cause)
-        .help(format!(
-            "review the plan above. If it is right, apply it with `--expect {}`",
-            scope.id()
-        )))
+        .detail(format!("this plan: {}", scope.id()));
+    if has_other_originals {
+        return Err(refusal.detail(OTHER_ORIGINALS).help(reverts::refresh_hint()));
+    }
+    Err(refusal.detail(cause).help(format!(
+        "review the plan above. If it is right, apply it with `--expect {}`",
+        scope.id()
+    )))
 }
 
 pub(crate) async fn unfinished_apply(cluster: &impl Etcd) -> Result<Option<Intent>, Finding> {

@@ -9,11 +9,12 @@ use crate::base::text::{Say, Text};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts;
+use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
 use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
+use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{CopyProgress, Script};
 use crate::plan::document::Document;
 use crate::plan::hooks::HookCall;
@@ -28,13 +29,19 @@ pub trait HostOperations {
     /// Begins to log in to the hosts of the file, which are about to be read.
     fn log_in_ahead(&self) -> impl Future<Output = ()>;
 
-    /// The facts of the hosts of all live members and all entries, also about the settings that they were `given`.
+    /// The facts of the hosts of all live members and all entries, also about their `recorded` settings.
     /// `None`: this driver does not probe hosts.
     fn facts(
         &self,
         live: &Observation,
-        given: &GivenSettings,
+        recorded: &SettingsBase,
     ) -> impl Future<Output = Option<hosts::Sites>>;
+
+    /// The settings of a job's member, if it runs on this machine.
+    fn local_settings(&self, job: &Job) -> Option<HostSettings>;
+
+    /// The originals that a start will keep on its host. Empty if the driver keeps none.
+    fn originals(&self, start: &Job) -> StartOriginals;
 
     /// Inspects the data directory of each member in the file.
     fn inspect_disks(&self, topology: &Topology) -> impl Future<Output = DiskInspections>;
@@ -97,6 +104,7 @@ pub trait HostOperations {
     ) -> impl Future<Output = Result<(), Finding>>;
 
     /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process.
+    /// If they match, the host forgets the originals that the job has restored.
     fn check_started(&self, start: &Job) -> impl Future<Output = Result<(), Finding>>;
 
     /// The processes that have the data of a job's member open. `None`: the driver cannot see them.

@@ -66,6 +66,7 @@ impl Wanted {
             allows_restart_outage: self.extra_policy.allows_restart_outage,
             min_healthy_time: self.extra_policy.min_healthy_time,
             refreshes: self.extra_policy.refreshes,
+            listed_listeners: self.extra_policy.listed_listeners.clone(),
             hooks: self.hooks.clone(),
             reboot_program: self.extra_policy.reboot_program.clone(),
             access: self.access.clone(),

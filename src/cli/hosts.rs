@@ -12,9 +12,9 @@ use crate::cli::file::{self, Wanted};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, PlanInput};
-use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{Site, Sites, StoredCluster};
 use crate::evidence::recording::Evidence;
+use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{Machines, Route};
 use crate::plan::request::{Request, Task};
 use crate::report::adopt::{self, Reached};
@@ -102,7 +102,7 @@ impl HostSource<'_> {
 
     pub(super) async fn facts(self, live: &Observation) -> Result<Sites, Finding> {
         let (_, machines) = self.machines(Some(live), &self.known_members(Some(live)))?;
-        Ok(machines.host_facts(live, &GivenSettings::default()).await.unwrap_or_default())
+        Ok(machines.host_facts(live, &SettingsBase::default()).await.unwrap_or_default())
     }
 
     fn machines(

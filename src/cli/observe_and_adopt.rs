@@ -127,7 +127,7 @@ async fn observe_for_adoption(
         let cluster = cluster?;
         let live = look(&cluster).await?;
         let record = last_apply::settings(&cluster, &live).await.ok().filter(|_| live.serves());
-        Ok::<_, Vec<Finding>>((live, record))
+        Ok::<_, Vec<Finding>>((live, record.map(|record| record.given)))
     };
     match (seen.await, &route.stored) {
         (Ok((live, record)), _) => Ok((live, record, Route { stored: None, ..route })),

@@ -9,6 +9,7 @@ use crate::base::url::Urls;
 use crate::cluster::action::{DataLocation, HostTask};
 use crate::cluster::member::{ClusterId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::originals::ManagedSettings;
 use crate::machines::{Machines, Script};
 use crate::plan::job::{self, JobKind};
 use crate::plan::{Plan, Step};
@@ -84,6 +85,7 @@ impl Job {
             live,
             entry,
             closes: Urls::default(),
+            managed: ManagedSettings::default(),
             members,
             cluster,
         }

@@ -87,6 +87,7 @@ impl From<PlanOptions> for Request {
             allows_restart_outage: false,
             min_healthy_time: None,
             refreshes: false,
+            listed_listeners: [].into(),
             access: SshAccess::default(),
             hooks: Hooks::default(),
             reboot_program: None,

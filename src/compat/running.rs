@@ -19,7 +19,7 @@ use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
 use crate::cluster::survey::Disk;
 use crate::etcd::Cluster;
-use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::settings_record::SettingsRecord;
 use crate::plan::Plan;
 use crate::plan::progress::{Progress, stale};
 
@@ -112,7 +112,7 @@ impl Cluster {
         }
         let state = if finished { ApplyState::Finished(None) } else { ApplyState::Begun(None) };
         // The caller may start members with any settings, so their record is dropped.
-        last_apply::write(self, holder, plan_id, seen, state, &GivenSettings::default(), None)
+        last_apply::write(self, holder, plan_id, seen, state, &SettingsRecord::default(), None)
             .await
             .map(drop)
     }

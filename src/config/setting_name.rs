@@ -27,6 +27,8 @@ impl Key {
     pub(crate) const NAME: Self = Self::named("ETCD_NAME");
     pub(crate) const ADVERTISE_CLIENT_URLS: Self = Self::named("ETCD_ADVERTISE_CLIENT_URLS");
     pub(crate) const PEER_URLS: Self = Self::named("ETCD_INITIAL_ADVERTISE_PEER_URLS");
+    pub(crate) const LISTEN_PEER_URLS: Self = Self::named("ETCD_LISTEN_PEER_URLS");
+    pub(crate) const LISTEN_CLIENT_URLS: Self = Self::named("ETCD_LISTEN_CLIENT_URLS");
     /// The image of a static pod.
     pub(crate) const IMAGE: Self = Self::named("image");
     /// How often the startup probe of a static pod may fail.

@@ -8,6 +8,7 @@ use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::evidence::hosts::ApiServer;
+use crate::evidence::originals::HostSettings;
 use crate::evidence::v2::{Inspection, V2Keys};
 use crate::topology::Topology;
 
@@ -32,6 +33,8 @@ pub(crate) struct HostStates {
     pub cut_off: BTreeSet<Name>,
     /// The quota in the settings of each host that has data.
     pub quotas: BTreeMap<Name, Size>,
+    /// The settings on each host, with their originals. The `process` driver has these too.
+    pub settings: BTreeMap<Name, HostSettings>,
     /// The API server on the host of each member.
     pub api_servers: BTreeMap<Name, ApiServer>,
     /// The members whose hosts can run no static pod before `kubeadm join`.
@@ -39,6 +42,11 @@ pub(crate) struct HostStates {
 }
 
 impl DiskInspections {
+    /// Notes the settings on the host of a member.
+    pub fn add_settings(&mut self, member: Name, settings: HostSettings) {
+        self.hosts.settings.insert(member, settings);
+    }
+
     /// Notes an API server on the host of a member, as the driver `ssh` sees it.
     pub fn add_api_server(&mut self, member: Name, server: ApiServer) {
         self.hosts.api_servers.insert(member, server);

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::json;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::config::{Key, Values};
@@ -15,18 +14,7 @@ use crate::topology::{MemberSpec, identity};
 
 /// The settings by member id. A value is `null` if it is unknown, because a start that changes it was not seen to succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-pub struct GivenSettings(pub(crate) BTreeMap<MemberId, BTreeMap<Key, Option<String>>>);
-
-/// What the settings of the file are compared with.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct SettingsBase {
-    /// What each member was last given. A start removes each of these settings that the file lacks.
-    pub(crate) given: GivenSettings,
-    /// The members whose hosts were found to have the file's settings, which the cluster has yet to record.
-    #[serde(default, skip_serializing_if = "json::is_default")]
-    pub(crate) found: BTreeSet<MemberId>,
-}
+pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<Key, Option<String>>>);
 
 /// A setting that differs between the record and the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +35,31 @@ pub(crate) fn settings_of(entry: &MemberSpec) -> Values {
 }
 
 impl GivenSettings {
+    /// The value that a member was last given, if it is known.
+    pub(crate) fn get(&self, id: MemberId, key: &Key) -> Option<&str> {
+        self.0.get(&id)?.get(key)?.as_deref()
+    }
+
+    pub(crate) fn contains(&self, id: MemberId, key: &Key) -> bool {
+        self.0.get(&id).is_some_and(|given| given.contains_key(key))
+    }
+
+    /// Whether a setting is on record, and is not known to have been removed.
+    pub(crate) fn may_be_set(&self, id: MemberId, key: &Key) -> bool {
+        self.contains(id, key) && self.get(id, key) != Some("")
+    }
+
+    /// Records a value. `None` marks it as unknown.
+    pub(crate) fn insert(&mut self, id: MemberId, key: &Key, value: Option<&str>) {
+        self.0.entry(id).or_default().insert(key.clone(), value.map(str::to_owned));
+    }
+
+    pub(crate) fn remove(&mut self, id: MemberId, key: &Key) {
+        if let Some(given) = self.0.get_mut(&id) {
+            given.remove(key);
+        }
+    }
+
     /// What must change for a member to match its entry. A member without an id is new.
     pub(crate) fn changes(&self, id: Option<MemberId>, entry: &MemberSpec) -> Vec<ChangedSetting> {
         let given = id.and_then(|id| self.0.get(&id));
@@ -94,7 +107,7 @@ impl GivenSettings {
     }
 
     fn dropped(&self, id: Option<MemberId>, key: &Key, entry: &MemberSpec) -> Urls {
-        let recorded = id.and_then(|id| self.0.get(&id)?.get(key)?.as_deref());
+        let recorded = id.and_then(|id| self.get(id, key));
         let recorded: Urls =
             recorded.iter().flat_map(|it| it.split(',')).map(Url::observed).collect();
         let is_listed = |url| listeners_of(entry).iter().any(|(_, listed)| listed.contains(url));
@@ -175,7 +188,7 @@ impl GivenSettings {
 }
 
 /// Others can write the record, so only a name that `host.env` could have is taken from it.
-fn may_be_removed(key: &Key) -> bool {
+pub(super) fn may_be_removed(key: &Key) -> bool {
     let name = key.as_str();
     name.starts_with(|first: char| !first.is_ascii_digit())
         && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')

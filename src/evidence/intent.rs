@@ -17,6 +17,7 @@ use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::reboots::Reboots;
 use crate::evidence::reviewed_scope::Scope;
+use crate::evidence::settings_record::RecordedOriginals;
 
 /// The key that records the last apply. Every observation reads it.
 pub const LAST_APPLY_KEY: &str = "etcdplan/last-apply";
@@ -54,6 +55,9 @@ pub struct Intent {
     /// With `policy.syncSettings`: the recorded settings then.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) settings: GivenSettings,
+    /// The originals of those settings.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) originals: RecordedOriginals,
     /// The listeners that the plan writes. The record has none of them until a start has succeeded.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) listeners: GivenSettings,

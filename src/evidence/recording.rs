@@ -21,8 +21,10 @@ use crate::evidence::hosts::Sites;
 use crate::evidence::installs::Installs;
 use crate::evidence::intent::Intent;
 use crate::evidence::links::BrokenLink;
+use crate::evidence::originals::HostSettings;
 use crate::evidence::reboots::Reboots;
 use crate::evidence::remains::RecoveryEvidence;
+use crate::evidence::settings_record::{RecordedOriginals, SettingsBase};
 use crate::evidence::unread_keys::UnreadKeys;
 
 /// One look at a cluster.
@@ -62,6 +64,12 @@ pub struct Evidence {
     /// The settings that each member was last given.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) settings: GivenSettings,
+    /// The values that those settings had before.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) originals: RecordedOriginals,
+    /// With the `process` driver: the settings of each member on this machine.
+    #[serde(skip)]
+    pub(crate) local_settings: BTreeMap<MemberId, HostSettings>,
     /// Why the record of the last apply and of the settings is missing, if it could not be read.
     #[serde(rename = "unreadKeys", skip_serializing_if = "Option::is_none")]
     pub(crate) unread_keys: Option<UnreadKeys>,
@@ -95,6 +103,12 @@ pub struct Evidence {
 }
 
 impl Evidence {
+    /// The recorded settings, before any host has corrected them.
+    pub(crate) fn recorded_settings(&self) -> SettingsBase {
+        let (given, originals) = (self.settings.clone(), self.originals.clone());
+        SettingsBase { given, originals, ..SettingsBase::default() }
+    }
+
     /// The reboots of the unfinished apply, if there is one.
     pub(crate) fn reboots(&self) -> Reboots {
         self.intent.as_ref().map(|intent| intent.reboots.clone()).unwrap_or_default()

@@ -186,8 +186,9 @@ async fn plan_bootstrap(
     if !plan.applyable {
         return plan;
     }
+    let recorded = seen.evidence.recorded_settings();
     (seen.evidence.hosts, seen.evidence.listening) = tokio::join!(
-        hosts.facts(&plan.base, &seen.evidence.settings),
+        hosts.facts(&plan.base, &recorded),
         gather::listening(topology, &seen.live, cluster)
     );
     if seen.evidence.hosts.is_none() || flags.is_for_apply {

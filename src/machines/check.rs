@@ -216,6 +216,7 @@ async fn review_probed_hosts(
     let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live, plan.sites()).await;
     let review = review(plan, hosts, approved);
     ssh.approve(approved.unwrap_or(&review.settings).to_vec());
+    ssh.originals.clone_from(&review.originals);
     let restarts = Job::all(plan)
         .into_iter()
         .filter(|job| matches!(job.op(), Op::Restart { .. }) && !plan.is_recovery());
@@ -230,8 +231,8 @@ fn within_reach(plan: &Document) -> (Topology, Observation) {
     let (mut topology, mut live) = (plan.topology.clone(), plan.base.clone());
     for entry in &mut topology.members {
         let start = plan.steps_of(&entry.name).find(|step| step.op().starts());
-        if let Some(with_removals) = start.and_then(|start| plan.entry_for(start)) {
-            *entry = with_removals;
+        if let Some(with_reverts) = start.and_then(|start| plan.entry_for(start)) {
+            *entry = with_reverts;
         }
     }
     let has_step = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);

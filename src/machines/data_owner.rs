@@ -39,6 +39,7 @@ pub(super) fn collect(
         all.hosts.unreachable.extend(states.unreachable);
         all.hosts.supervised.extend(states.supervised);
         all.hosts.cut_off.extend(states.cut_off);
+        all.hosts.settings.extend(states.settings);
         all.hosts.quotas.extend(states.quotas);
         all.hosts.api_servers.extend(states.api_servers);
         all.hosts.awaiting_kubeadm.extend(states.awaiting_kubeadm);

@@ -3,6 +3,7 @@
 //! A member's files are under `process.root`, in one folder for each host that it has run on:
 //! `infra0/127.0.0.11` has `data`, `etcd.log` and `etcd.pid`.
 
+mod originals;
 mod report;
 mod started;
 
@@ -64,10 +65,16 @@ impl ProcessDriver {
     pub(super) async fn perform(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         check_system(env::consts::OS)?;
         let (job, _backup) = &local::unpack_backup(job).await?;
-        if job.starts() {
-            self.move_to_current_folder(job).await?;
+        if !job.starts() {
+            return local::run(&self.script(job), say).await;
         }
-        local::run(&self.script(job), say).await
+
+        let settings = self.settings(job);
+        let [before, after] = settings.originals_around(job);
+        self.store_originals(job, &before)?;
+        self.move_to_current_folder(job).await?;
+        local::run(&self.script(&settings.reveal(job)), say).await?;
+        self.store_originals(job, &after)
     }
 
     pub(super) async fn put_aside_removed(
@@ -98,7 +105,7 @@ impl ProcessDriver {
             return Ok(());
         }
         force_new_cluster::check(job, &self.host(job)).await?;
-        self.rejected_settings(job)
+        self.rejected_settings(&self.settings(job).reveal(job))
             .await
             .map_or(Ok(()), |rejected| Err(rejected.refusal(&job.place().host, &job.member)))
     }

@@ -20,7 +20,7 @@ use crate::topology::Topology;
 
 use parts::{Part, Recipe};
 
-pub(super) use host::{FileWrite, Host, MoveSource, Runner};
+pub(super) use host::{FileWrite, Host, MoveSource, OriginalsWrite, Runner};
 pub(super) use run::{UNLIMITED, with_stderr};
 
 /// What runs on a host, as root.
@@ -84,6 +84,16 @@ impl Script {
     pub(super) fn process_ids(job: &Job, data_dir: String) -> Self {
         let recipe = Recipe { verb: "inspect", main: "processes", parts: vec![Part::MemberData] };
         Self::assemble(&recipe, job, &Host { data_dir: Some(data_dir), ..Host::default() })
+    }
+
+    /// Replaces the originals on the host of a job.
+    pub(super) fn store_originals(job: &Job, originals: OriginalsWrite) -> Self {
+        let recipe = Recipe {
+            verb: "store the original settings of",
+            main: "store_originals \"$ORIGINALS_AFTER\"",
+            parts: vec![Part::MemberData, Part::LockHost, Part::Originals],
+        };
+        Self::assemble(&recipe, job, &Host { originals: Some(originals), ..Host::default() })
     }
 
     /// Sets the script without secrets. The journal records it instead of this one, and the outline comes from it.

@@ -17,7 +17,7 @@ mod transfer;
 mod tunnels;
 mod upload;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -27,13 +27,14 @@ use futures_util::future::join_all;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Url;
-use crate::cluster::member::Health;
+use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostReport, MemberChanges, Sites};
+use crate::evidence::originals::StartOriginals;
+use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{HostDriver, Machines, Terminal};
-use crate::plan::host_settings::recorded::with_removals;
+use crate::plan::host_settings::recorded::with_reverts;
 use crate::plan::job::Job;
 use crate::topology::{MemberSpec, SshAccess, Topology};
 
@@ -58,6 +59,8 @@ pub(super) struct SshDriver {
     planned: Mutex<Option<Gathered>>,
     /// The changes of settings that the operator has seen. `None`: the hosts were not checked before this run.
     approved: Option<Vec<MemberChanges>>,
+    /// The originals that each start keeps, by the check of the hosts.
+    pub originals: BTreeMap<Name, StartOriginals>,
     /// The restarts of a change, in their order.
     pub rolling_restarts: Vec<Job>,
     uploads: AssertUnwindSafe<Uploads>,
@@ -125,6 +128,7 @@ impl SshDriver {
             gathered: Gathered::default(),
             planned: Mutex::default(),
             approved: None,
+            originals: BTreeMap::new(),
             rolling_restarts: Vec::new(),
             uploads: AssertUnwindSafe::default(),
             digests: DigestCache::default(),
@@ -132,8 +136,8 @@ impl SshDriver {
     }
 
     /// Probes the hosts of all live members and all entries.
-    pub(super) async fn host_facts(&self, live: &Observation, given: &GivenSettings) -> Sites {
-        let topology = with_removals(self.topology.clone(), live, given);
+    pub(super) async fn host_facts(&self, live: &Observation, recorded: &SettingsBase) -> Sites {
+        let topology = with_reverts(self.topology.clone(), live, recorded);
         let gathered = probe::gather(&self.client, &topology, live, Depth::Plan).await;
         self.planned.lock().unwrap_or_else(PoisonError::into_inner).insert(gathered).hosts.clone()
     }

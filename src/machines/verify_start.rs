@@ -10,6 +10,7 @@ pub(super) fn is_needed(start: &Job) -> bool {
         !entry.host.env.is_empty()
             || entry.own_listeners().next().is_some()
             || !start.closes.is_empty()
+            || !start.managed.dropped.is_empty()
     })
 }
 

@@ -133,8 +133,12 @@ impl Document {
                     json!(self.reboot_program())
                 ));
             }
+            let restored = self.restored_settings(step);
             for setting in self.reviewed_settings(step) {
                 effects.push(format!("change {} of {member}", setting.key));
+                if let Some(original) = restored.get(&setting.key) {
+                    effects.push(format!("restore {} of {member} to {original}", setting.key));
+                }
             }
             let live = step.member_id.and_then(|id| self.base.member(id));
             let started = live.filter(|live| live.name.is_some());

@@ -11,9 +11,9 @@ use crate::base::finding::{Severity, code};
 use crate::base::json;
 use crate::cluster::member::Name;
 use crate::evidence::comparison::Divergence;
-use crate::evidence::given_settings::SettingsBase;
 use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, Sites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
+use crate::evidence::settings_record::SettingsBase;
 use crate::evidence::silence::Silence;
 use crate::plan::Plan;
 use crate::plan::purpose::Purpose;
@@ -99,7 +99,7 @@ pub(crate) struct Requirements {
     /// their hosts.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) reinstall: BTreeSet<Name>,
-    /// `policy.syncSettings`: record what each start gives its member, and remove the settings that the file has dropped.
+    /// `policy.syncSettings`: record what each start gives its member, and revert the settings that the file has dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) sync_settings: Option<SettingsBase>,
     /// `--reboot`: each step of the kind `restart` reboots the host of its member, and writes no settings.
@@ -220,6 +220,7 @@ impl Document {
             hashed: BTreeSet::new(),
             converted: BTreeSet::new(),
             settings: self.settings_base().map(|base| base.given.clone()).unwrap_or_default(),
+            originals: self.settings_base().map(|base| base.originals.clone()).unwrap_or_default(),
             listeners: self.new_listeners(),
             with_new_settings: changing.filter_map(|step| step.member_id).collect(),
             scopes: Vec::new(),

@@ -5,8 +5,10 @@
 
 mod inheritance;
 mod listeners;
+mod of_steps;
 pub(crate) mod recorded;
 mod renaming;
+pub(crate) mod reverts;
 pub(crate) mod sync;
 
 use std::collections::BTreeSet;
@@ -18,7 +20,9 @@ use crate::config::{Key, Mount, Syntax, Values};
 use crate::evidence::hosts::{
     HostFacts, SettingChange, Sites, Supervisor, image_version, variables,
 };
+use crate::evidence::originals::StartOriginals;
 use crate::evidence::secret_values;
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::job::Job;
 
 pub(crate) use inheritance::SettingsSource;
@@ -61,8 +65,10 @@ impl StartSettings {
         secret_values::withhold(&mut values);
         translate_directories(&mut values, facts);
         let model = model.filter(|_| job.arrives());
-        let inherited =
-            model.map_or_else(|| facts.defaults.clone(), |model| model.inherited(facts));
+        let inherited = match model {
+            Some(model) => model.reverting(&job.managed.dropped, &Values::new()).inherited(facts),
+            None => facts.defaults.clone(),
+        };
         values.extend(listeners::merged(job, facts, &inherited));
         for (key, value) in inherited {
             values.entry(key).or_insert(value);
@@ -104,6 +110,37 @@ impl StartSettings {
             place: stored.place_of(key, self.peer_syntax.as_ref()).clone(),
         });
         changes.collect()
+    }
+
+    /// The originals that this start keeps. A new member takes those of the peer that it inherits from.
+    pub(crate) fn originals(
+        &self,
+        job: &Job,
+        facts: &HostFacts,
+        model: Option<&SettingsSource<'_>>,
+        base: Option<&SettingsBase>,
+    ) -> StartOriginals {
+        let Some(mut host) = facts.host_settings() else { return StartOriginals::default() };
+        let mut managed = job.managed.clone();
+        if let Some(model) = model {
+            let recorded = base.map(|base| base.originals_of(model.member.id)).unwrap_or_default();
+            host.current.extend(model.reverting(managed.named.keys(), &recorded).inherited(facts));
+            // The record of a member that has moved is about its old host.
+            if model.facts.machine != facts.machine && model.is_same_member() {
+                managed.recorded.clear();
+            }
+        }
+
+        let mut originals = host.originals_for(&managed);
+        for (key, named) in managed.named {
+            // A host may spell the same value differently, or have more listeners than the file.
+            let [original, next] =
+                [&originals.0, &self.values].map(|all| all.get(&key).map(String::as_str));
+            if key.is_same(original, next) {
+                originals.0.insert(key, named);
+            }
+        }
+        originals
     }
 
     /// A voter no longer needs the startup probe of a learner, which would hide a hanging start for a day. It gets the

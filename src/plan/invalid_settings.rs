@@ -10,6 +10,7 @@ use crate::config::{Key, MemberSettings, Mistake, SettingEffect, SettingProblem}
 use crate::evidence::hosts::{listeners_of, variables};
 use crate::evidence::secret_values;
 use crate::plan::document::Document;
+use crate::plan::host_settings::reverts;
 use crate::plan::purpose::Purpose;
 use crate::topology::{MemberSpec, Topology};
 
@@ -73,7 +74,7 @@ pub(crate) fn problems_in(topology: &Topology) -> Vec<Finding> {
 
 /// Refuses the starts that would fail, and warns of those that depend on a setting which the driver cannot see.
 pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
-    PlannedStarts::judge(plan).failing.findings(|problem, members| {
+    let findings = PlannedStarts::judge(plan).failing.findings(|problem, members| {
         if problem.effect == SettingEffect::BlocksRequests {
             let message = format!("{members} would reject requests with the settings of the file");
             return Finding::refusal(code::INEFFECTIVE_SETTINGS, message);
@@ -85,7 +86,10 @@ pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
         }
         let message = format!("{members} would not start with the settings of the file");
         Finding::refusal(code::INVALID_SETTINGS, message)
-    })
+    });
+
+    let restored = plan.steps.iter().flat_map(|step| plan.restored_settings(step)).collect();
+    findings.into_iter().map(|finding| reverts::with_alternative(finding, &restored)).collect()
 }
 
 /// Warns of the remaining problems, for a plan whose hosts were not read.
@@ -104,8 +108,11 @@ impl PlannedStarts {
     fn judge(plan: &Document) -> Self {
         let mut starts = Self::default();
         for entry in &plan.topology.members {
-            if plan.steps_of(&entry.name).any(|step| step.op().applies_settings()) {
-                starts.add(plan, entry);
+            let start = plan.steps_of(&entry.name).find(|step| step.op().applies_settings());
+            let Some(start) = start else { continue };
+            match plan.settings_base().zip(plan.settings_owner(start)) {
+                Some((base, id)) => starts.add(plan, &base.with_originals(id, entry)),
+                None => starts.add(plan, entry),
             }
         }
         starts

@@ -10,6 +10,7 @@ use crate::cluster::member::{ClusterId, Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{Owner, variables};
+use crate::evidence::originals::ManagedSettings;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::host_names::keeping_addresses;
@@ -35,6 +36,8 @@ pub struct Job {
     pub entry: Option<MemberSpec>,
     /// The listeners that a start closes, because the file has dropped them.
     pub closes: Urls,
+    /// The settings whose originals a start keeps or restores.
+    pub managed: ManagedSettings,
     /// Every member that the cluster lists, including this one, each with a unique name.
     pub members: Vec<(Name, Urls)>,
     /// The cluster's id. `None`: these members start a sandbox together.
@@ -86,6 +89,7 @@ impl Job {
                 .entry_for(step)
                 .map(|entry| with_token(with_listeners(entry, plan, step.member_id), plan, step)),
             closes: plan.closed_listeners(step),
+            managed: plan.managed_settings(step),
             members: listed_members(plan, live),
             cluster: Some(live.cluster_id),
             kind: JobKind::of_step(plan, step),
@@ -165,6 +169,7 @@ impl Job {
             live: None,
             entry: None,
             closes: Urls::default(),
+            managed: ManagedSettings::default(),
             members: Vec::new(),
             cluster: None,
             kind: JobKind::Change,

@@ -14,8 +14,8 @@ use crate::plan::change::Restarts;
 use crate::plan::diff::Requests;
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
-use crate::plan::host_settings::recorded;
 use crate::plan::host_settings::sync::{SettingsSync, begun_restarts};
+use crate::plan::host_settings::{recorded, reverts};
 use crate::plan::progress::interrupted_move;
 use crate::plan::progress::interrupted_or_new_plan::{self, Resumption};
 use crate::plan::purpose::Purpose;
@@ -68,6 +68,8 @@ fn make_with(
             }
             draft
         });
+    reverts::decide_in_outage(&mut draft, seen, request);
+
     // The plan's id covers the order of its findings, and so the order of these phases.
     warn(&mut draft, seen);
     add_requirements(&mut draft, seen, request);
@@ -120,6 +122,7 @@ fn find_steps(
 fn warn(draft: &mut Draft, seen: &Recording) {
     draft.warn(warnings::of_plan(draft, seen.evidence.hosts.is_some()));
     draft.warn(less_tls::in_file(draft, &seen.evidence.settings, seen.evidence.hosts.as_ref()));
+    draft.add(reverts::tls_warning(draft));
     draft.add(interrupted_move::check_is_not_moved_twice(draft, seen));
     interrupted_move::offer_to_continue(&mut draft.plan.findings, seen);
 }

@@ -28,10 +28,11 @@ use crate::evidence::hosts::{
     ControlPlane, DataState, HostFacts, HostSection, MemberChanges, SettingChange, Site, Sites,
     unchecked,
 };
+use crate::evidence::originals::StartOriginals;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::host_settings::sync::{Mode, SettingsSync};
-use crate::plan::host_settings::{SettingsSource, StartSettings};
+use crate::plan::host_settings::{SettingsSource, StartSettings, reverts};
 use crate::plan::invalid_settings::{self, ProblemsByMember};
 use crate::plan::job::Job;
 use crate::plan::less_tls;
@@ -49,6 +50,8 @@ pub(crate) struct Review {
     pub settings: Vec<MemberChanges>,
     /// The quota that each of them will run with, for the rule book.
     pub quotas: BTreeMap<Name, Size>,
+    /// The originals that each of them keeps on its host.
+    pub originals: BTreeMap<Name, StartOriginals>,
     pub control_plane: ControlPlane,
     /// The bad settings that do not refuse the plan. `findings` has one warning for each.
     pub setting_problems: ProblemsByMember,
@@ -90,6 +93,7 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
         setting_problems: reviewer.ignored_settings(),
         ..Review::default()
     };
+    review.findings.extend(reverts::check_hosts(plan, hosts));
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_moves());
     review.findings.extend(reviewer.of_side_effects());
@@ -284,7 +288,7 @@ impl Reviewer<'_> {
         job: &Job,
         facts: &HostFacts,
         approved: Option<&[MemberChanges]>,
-        Review { findings, quotas, setting_problems, .. }: &mut Review,
+        Review { findings, quotas, originals, setting_problems, .. }: &mut Review,
     ) -> Vec<SettingChange> {
         let Self { plan, hosts, .. } = self;
         let entry = job.entry.as_ref().filter(|_| job.arrives());
@@ -292,6 +296,11 @@ impl Reviewer<'_> {
             .and_then(|entry| SettingsSource::choose(entry, &plan.topology, &plan.base, hosts));
         let mut wanted = StartSettings::new(job, facts, model.as_ref());
         wanted.restore_startup_probe(job, facts, hosts);
+        if reverts::keeps_originals(&plan.topology) {
+            let own = wanted.originals(job, facts, model.as_ref(), plan.settings_base());
+            originals.insert(job.member.clone(), own);
+        }
+
         let (mut values, mut changes) = (wanted.effective(facts), wanted.changes(facts));
         if plan.reboots_hosts() {
             (values, changes) = (facts.settings().unwrap_or_default(), Vec::new());
@@ -334,7 +343,12 @@ impl Reviewer<'_> {
             peers: &peers,
             awaits_install: plan.awaits_install(job),
         };
-        findings.extend(obstacles(&start).into_iter().map(|obstacle| obstacle.finding));
+        let mut restored = values.clone();
+        restored.retain(|key, _| job.managed.dropped.contains(key));
+        for obstacle in obstacles(&start) {
+            findings.push(reverts::with_alternative(obstacle.finding, &restored));
+        }
+
         setting_problems.add(&job.member, start_obstacles::tolerated_problems(&start));
         findings.extend(
             self.facts(job).ok().and_then(|now| start_obstacles::would_not_join(&start, now)),

@@ -9,9 +9,9 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::databases::{DEFAULT_QUOTA, QUOTA, quota_setting};
-use crate::evidence::given_settings::SettingsBase;
 use crate::evidence::recording::Evidence;
 use crate::evidence::remains::RecoveryEvidence;
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
@@ -147,7 +147,7 @@ impl Document {
     }
 
     /// A member may be sent any voter's database. A learner's own may be larger, as it cannot be defragmented.
-    fn size_at(
+    pub(super) fn size_at(
         &self,
         start: &Step,
         live: &Observation,

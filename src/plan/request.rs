@@ -33,6 +33,8 @@ pub struct Request {
     pub min_healthy_time: Option<TimeSpan>,
     /// `policy.refresh`, unless `--refresh` or `--no-refresh` says otherwise.
     pub refreshes: bool,
+    /// The listen URLs that the file spells out, by member and variable. A topology cannot tell them from the defaults.
+    pub listed_listeners: BTreeSet<(Name, String)>,
     /// `hooks`, for which a topology has no field.
     pub hooks: Hooks,
     /// `driver.exec.reboot`, likewise.

@@ -16,7 +16,7 @@ pub(super) enum Stake {
 
 /// Every warning of `base/errors.md`. A test asks for the stake of a new one.
 const STAKES: [(Stake, &str); 5] = [
-    (Stake::Security, "W0347"),
+    (Stake::Security, "W0307 W0347"),
     // Writes are discarded, the wrong data may be used or wiped, or a second cluster may form.
     (
         Stake::Data,
@@ -28,7 +28,7 @@ const STAKES: [(Stake, &str); 5] = [
     (Stake::FaultTolerance, "W0301 W0303 W0305 W0306 W0329 W0362 W0425 W0520 W0563 W0744"),
     (
         Stake::Other,
-        "W0001 W0141 W0142 W0144 W0201 W0202 W0203 W0204 W0205 W0206 W0207 W0304 W0311 W0312 W0339 W0344 W0345
+        "W0001 W0141 W0142 W0144 W0201 W0202 W0203 W0204 W0205 W0206 W0207 W0304 W0308 W0311 W0312 W0339 W0344 W0345
          W0360 W0363 W0364 W0370 W0371 W0372 W0380 W0381 W0382 W0384 W0385 W0388 W0390 W0410 W0411
          W0412 W0420 W0421 W0422 W0423 W0424 W0426 W0427 W0428 W0430 W0441 W0470 W0478 W0479 W0483
          W0484 W0485 W0487 W0493 W0494 W0495 W0496 W0497 W0510 W0511 W0512 W0514 W0515 W0516 W0517

@@ -1,12 +1,14 @@
 //! What `policy.syncSettings` has found: how the record in the cluster differs from the file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::Text;
 use crate::evidence::given_settings::{ChangedSetting, settings_of};
 use crate::evidence::secret_values::WITHHELD;
+use crate::evidence::settings_record::{SettingsBase, WhyLeftAlone, is_listener};
 use crate::plan::Step;
 use crate::plan::document::Document;
+use crate::plan::host_settings::reverts::keeps_originals;
 use crate::report::{Row, Sign, code};
 
 /// One diff for all members that have the same changes.
@@ -60,6 +62,9 @@ pub(super) fn notes(plan: &Document) -> Vec<Text> {
     {
         notes.push(format!("The hosts of {members} have the file's settings, and `apply` records that in the cluster."));
     }
+    notes.extend(reverts(plan));
+    notes.extend(left_alone(plan, base));
+
     // A host shows whether it has a secret.
     let settings =
         plan.topology.members.iter().filter(|_| plan.sites().is_none()).flat_map(settings_of);
@@ -69,6 +74,52 @@ pub(super) fn notes(plan: &Document) -> Vec<Text> {
         notes.push(format!("Secret values are not recorded, so `policy.syncSettings` cannot notice a changed secret: {secrets}."));
     }
     notes.into_iter().map(Text::from).collect()
+}
+
+/// Says what the settings go back to that the file has dropped.
+fn reverts(plan: &Document) -> Vec<String> {
+    if !keeps_originals(&plan.topology) {
+        return Vec::new();
+    }
+
+    let (mut restored, mut removed) = (Vec::new(), Vec::new());
+    for step in &plan.steps {
+        restored.extend(plan.restored_settings(step).into_keys().map(code));
+
+        let dropped = plan.managed_settings(step).dropped;
+        let removals = plan.changed_settings(step).into_iter().filter(|it| it.to.is_empty());
+        removed.extend(removals.filter(|it| dropped.contains(&it.key)).map(|it| code(it.key)));
+    }
+
+    let restored = list(restored.into_iter())
+        .map(|names| format!("No longer in the file, so the host's original comes back: {names}."));
+    let removed = list(removed.into_iter())
+        .map(|names| format!("No longer in the file, so etcd's default will apply: {names}."));
+    restored.into_iter().chain(removed).collect()
+}
+
+/// Says why a setting stays although the file has dropped it.
+fn left_alone(plan: &Document, base: &SettingsBase) -> Vec<String> {
+    let mut members = BTreeMap::<_, Vec<_>>::new();
+    for (id, settings) in &base.left_alone {
+        for setting in settings {
+            members.entry(setting).or_default().extend(plan.base.member(*id).map(code));
+        }
+    }
+
+    // A local process gets only the file's settings at each start.
+    let runs_locally = plan.topology.driver.capabilities().runs_locally;
+    let until = if runs_locally { " until the next start" } else { "" };
+    let notes = members.into_iter().filter_map(|((key, why), members)| {
+        let reason = match why {
+            WhyLeftAlone::Original => "the host had the same value before the file named it",
+            WhyLeftAlone::Overwritten => "someone else has changed it on the host",
+        };
+        let removal = if is_listener(key) { "" } else { " To remove it, set it to `\"\"`." };
+        let (key, members) = (code(key), list(members.into_iter())?);
+        Some(format!("{key} stays on {members}{until}: {reason}.{removal}"))
+    });
+    notes.collect()
 }
 
 fn list(names: impl Iterator<Item = String>) -> Option<String> {

@@ -3,6 +3,8 @@
 //!
 //! These keys are taken out of the file's values, or rewritten, before serde reads the rest.
 
+use std::collections::BTreeSet;
+
 use schemars::Schema;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -10,6 +12,7 @@ use serde_json::{Value, json};
 use crate::base::amount::TimeSpan;
 use crate::base::json::is_default;
 use crate::base::spelling::nearest;
+use crate::cluster::member::Name;
 use crate::topology::findings::Findings;
 use crate::topology::identity;
 use crate::topology::yaml_positions::escaped;
@@ -53,6 +56,9 @@ pub(crate) struct ExtraPolicy {
     pub(crate) min_healthy_time: Option<TimeSpan>,
     /// `backupDir`, even if `backup: none` prevents plans from using it.
     pub(crate) backup_dir: Option<String>,
+    /// The listen URLs that the file spells out, by member and variable.
+    #[serde(skip)]
+    pub(crate) listed_listeners: BTreeSet<(Name, String)>,
     /// `driver.exec.reboot`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reboot_program: Option<Vec<String>>,
@@ -84,9 +90,27 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
         refreshes,
         allows_restart_outage: switch(file, "allowOutage", out) == Some(true),
         min_healthy_time: min_healthy_time(file, out),
+        listed_listeners: listed_listeners(file),
         backup_dir: backup_dir(file, out),
         reboot_program: reboot_program(file, out),
     }
+}
+
+fn listed_listeners(file: &Value) -> BTreeSet<(Name, String)> {
+    let fields = [
+        ("/host/listenPeerURLs/0", "ETCD_LISTEN_PEER_URLS"),
+        ("/host/listenClientURLs/0", "ETCD_LISTEN_CLIENT_URLS"),
+    ];
+    let mut listed = BTreeSet::new();
+    for member in file.get("members").and_then(Value::as_array).into_iter().flatten() {
+        let Some(name) = member.get("name").and_then(Value::as_str) else { continue };
+        for (field, variable) in fields {
+            if member.pointer(field).is_some() {
+                listed.insert((name.into(), variable.to_owned()));
+            }
+        }
+    }
+    listed
 }
 
 /// Removes a key of `policy` that is on or off, and returns its value.

@@ -317,6 +317,10 @@ impl Site {
         self.hooks.contains(&hook)
     }
 
+    pub fn keeps_originals(&self) -> bool {
+        self.driver == Driver::Process || self.refreshes()
+    }
+
     pub fn syncs_settings(&self) -> bool {
         self.policies.contains(&Policy::SyncSettings) || self.refreshes()
     }

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use etcdplan::internal::{LocalSettings, OriginalsFile};
 use etcdplan::member::{ClusterId, MemberId, Name, Role};
 use etcdplan::survey::ListedMember;
 use etcdplan::topology::Topology;
@@ -103,6 +104,7 @@ pub struct Host {
     pub defects: BTreeMap<FaultKind, u32>,
     pub starts_at_boot: bool,
     pub stored: Option<Settings>,
+    pub originals: OriginalsFile,
     /// The quota that `ssh` gives a new member here, if the file has none: the host's own, or a peer's.
     pub inherited_quota: Option<u64>,
     pub process: Option<Process>,
@@ -455,6 +457,17 @@ impl World {
 }
 
 impl Host {
+    /// The settings that a file may name, and their originals.
+    pub fn local_settings(&self) -> LocalSettings {
+        let stored =
+            self.stored.iter().flat_map(|it| [QUOTA, HEARTBEAT].map(|name| (name, it.get(name))));
+        let set = stored.filter(|(name, value)| *value != in_effect(name, None));
+        LocalSettings::new(
+            set.map(|(name, value)| (name, value.to_string())),
+            self.originals.clone(),
+        )
+    }
+
     /// Why the installed etcd would exit on this host's flags and data, if it would.
     pub fn check_starts(&self) -> Result<(), &'static str> {
         if self.only_minor.is_some_and(|only| only != self.installed) {

@@ -1,21 +1,30 @@
 //! How a run keeps the record of the members' settings true. `last_apply_record.rs` writes it.
 
+use std::collections::BTreeMap;
+use std::mem;
+
 use crate::apply::operator::Operator;
 use crate::apply::session::Session;
-use crate::backend::Backend;
 use crate::backend::keys::last_apply;
+use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
-use crate::cluster::member::MemberId;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
-use crate::evidence::given_settings::GivenSettings;
+use crate::config::Values;
+use crate::evidence::originals::StartOriginals;
+use crate::evidence::settings_record::SettingsRecord;
+use crate::plan::job::Job;
+use crate::topology::MemberSpec;
 
 /// The record, as the cluster has it and as it should be.
 #[derive(Default)]
 pub(super) struct SettingsState {
-    pub stored: GivenSettings,
-    pub current: GivenSettings,
+    pub stored: SettingsRecord,
+    pub current: SettingsRecord,
+    /// The originals of each member that this run has begun to start.
+    originals: BTreeMap<Name, Values>,
     /// The actions that another apply has followed, while this run had no lock yet.
     overtaken: Vec<Action>,
 }
@@ -24,40 +33,64 @@ impl SettingsState {
     pub(super) fn is_stored(&self) -> bool {
         self.stored == self.current
     }
+
+    /// Records the originals of a start, and marks the settings that it changes as unknown.
+    fn begin_start(&mut self, id: MemberId, entry: &MemberSpec) {
+        if let Some(originals) = self.originals.get(&entry.name) {
+            self.current.add_originals(id, originals);
+        }
+        self.current.given.begin_start(id, entry);
+    }
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// If the record cannot be read, the run goes on with the plan's copy or with none. That costs restarts at worst.
     pub(super) async fn read_settings(&mut self, seen: &Observation) {
-        let planned =
-            || self.plan.settings_base().map(|base| base.given.clone()).unwrap_or_default();
+        let planned = || {
+            let base = self.plan.settings_base().cloned().unwrap_or_default();
+            SettingsRecord { given: base.given, originals: base.originals }
+        };
         let stored = last_apply::settings(&*self.etcd, seen).await.unwrap_or_else(|_| planned());
         // The survivor of a recovery in place keeps its ids, but may have missed the last writes of the record.
         let mut current = stored.clone();
         if self.plan.steps.iter().any(|step| step.op().replaces_cluster()) {
-            current.forget_values();
+            current.given.forget_values();
         }
-        self.plan.add_found_settings(&mut current);
+        self.plan.update_record(&mut current);
         let is_overtaken = seen.last_apply.as_ref().is_some_and(|last| {
             let is_later = match self.plan.new_cluster() {
-                Some(new) => new == seen.cluster_id && !stored.0.is_empty(),
+                Some(new) => new == seen.cluster_id && !stored.given.0.is_empty(),
                 None => Some(last.raft_index) > self.flags.disks.last_index,
             };
             self.history.has_acted && is_later && last.plan_id.as_str() != self.plan.plan_id
         });
         let overtaken = if is_overtaken { self.progress.done.clone() } else { Vec::new() };
-        self.record.settings = SettingsState { stored, current, overtaken };
+        let originals = mem::take(&mut self.record.settings.originals);
+        self.record.settings = SettingsState { stored, current, originals, overtaken };
     }
 
     /// Marks the settings that an action is about to change as unknown. Without a leader, only this machine can note that.
     pub(super) fn begin_start(&mut self, action: &Action) -> Result<(), Finding> {
-        let entry = self.plan.topology.member(&action.member);
-        let Some((id, entry)) = self.recorded_member_started_by(action).zip(entry) else {
+        let (plan, seen) = (self.plan, &self.progress.seen);
+        let Some(entry) = plan.topology.member(&action.member) else { return Ok(()) };
+        if !action.op().applies_settings() {
             return Ok(());
-        };
-        self.record.settings.current.begin_start(id, entry);
-        if self.progress.seen.leader.is_none() && self.plan.new_cluster().is_none() {
-            last_apply::note_start(&*self.etcd, &self.progress.seen, id, entry)?;
+        }
+
+        let mut originals = Values::new();
+        if let Some(job) = Job::for_action(plan, action, seen) {
+            StartOriginals(originals) = self.backend.hosts().originals(&job);
+            let mut reverted = job.managed.recorded;
+            reverted.retain(|key, _| job.managed.dropped.contains(key));
+            originals.extend(reverted);
+        }
+        self.record.settings.originals.insert(entry.name.clone(), originals.clone());
+
+        let Some(id) = self.recorded_member_started_by(action) else { return Ok(()) };
+        let restored = plan.settings_base().map(|base| base.with_originals(id, entry));
+        self.record.settings.begin_start(id, restored.as_deref().unwrap_or(entry));
+        if seen.leader.is_none() && plan.new_cluster().is_none() {
+            last_apply::note_start(&*self.etcd, seen, id, entry, &originals)?;
         }
         Ok(())
     }
@@ -70,16 +103,18 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 && let Some(entry) = self.plan.entry_for(step)
             {
                 // In an outage, the start may have come before the record could be read.
-                self.record.settings.current.begin_start(id, &entry);
+                self.record.settings.begin_start(id, &entry);
                 if self.chores.changed.has_failed(&step.action.member) {
                     // The start did not succeed after all, so both a retry and a revert must restart this member.
                     let keys =
                         self.plan.changed_settings(step).into_iter().map(|it| it.key).collect();
-                    self.record.settings.current.disprove(id, &entry, &keys);
+                    self.record.settings.current.given.disprove(id, &entry, &keys);
                 } else if step.id <= self.history.steps_done
                     && self.has_made_the_process(&step.action)
                 {
-                    self.record.settings.current.confirm(id, &entry);
+                    self.record.settings.current.given.confirm(id, &entry);
+                    let dropped = self.plan.managed_settings(step).dropped;
+                    self.record.settings.current.forget_reverted(id, &dropped);
                 }
             }
         }
@@ -97,8 +132,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     /// A file without the policy begins no record, but its starts must not leave a wrong one.
     fn recorded_member_started_by(&self, action: &Action) -> Option<MemberId> {
         let id = self.progress.member(action)?.id;
-        let is_recorded =
-            self.plan.settings_base().is_some() || self.record.settings.current.0.contains_key(&id);
+        let is_recorded = self.plan.settings_base().is_some()
+            || self.record.settings.current.given.0.contains_key(&id);
         (is_recorded && action.op().applies_settings()).then_some(id)
     }
 }

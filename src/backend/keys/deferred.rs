@@ -15,6 +15,9 @@ use crate::evidence::intent::LAST_APPLY_KEY;
 /// The settings of the starts that had no leader. They stay on this machine, and its next record takes them in.
 pub(super) const STARTS: &str = "etcdplan/starts";
 
+/// The originals of those settings.
+pub(super) const START_ORIGINALS: &str = "etcdplan/start-originals";
+
 /// The waiting writes of one cluster, by key.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Deferred(BTreeMap<String, Write>);
@@ -38,7 +41,7 @@ impl Deferred {
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str).filter(|key| *key != STARTS)
+        self.0.keys().map(String::as_str).filter(|key| ![STARTS, START_ORIGINALS].contains(key))
     }
 
     /// The value that waits for a key, unless the key's `present` value is newer.

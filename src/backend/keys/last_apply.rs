@@ -3,17 +3,19 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::backend::keys::deferred::{self, Deferred, STARTS};
+use crate::backend::keys::deferred::{self, Deferred, START_ORIGINALS, STARTS};
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::{LastApply, Observation};
+use crate::config::Values;
 use crate::etcd::{is_auth_error, key_unavailable};
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::intent::{Intent, LAST_APPLY_KEY};
 use crate::evidence::last_change::{ApplyOutcome, LastChange};
 use crate::evidence::reboots::Reboots;
+use crate::evidence::settings_record::{RecordedOriginals, SettingsRecord};
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::topology::MemberSpec;
 
@@ -38,6 +40,14 @@ struct Settings {
     #[serde(rename = "clusterID")]
     cluster: ClusterId,
     members: GivenSettings,
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    originals: RecordedOriginals,
+}
+
+impl From<Settings> for SettingsRecord {
+    fn from(settings: Settings) -> Self {
+        Self { given: settings.members, originals: settings.originals }
+    }
 }
 
 /// Each part is read alone, so that an unknown format of one does not hide the other.
@@ -79,7 +89,7 @@ pub(crate) async fn write(
     plan_id: &str,
     seen: &Observation,
     state: ApplyState<'_>,
-    settings: &GivenSettings,
+    settings: &SettingsRecord,
     change: Option<LastChange>,
 ) -> Result<Written, Finding> {
     let (finished, intent, summary) = match state {
@@ -89,17 +99,21 @@ pub(crate) async fn write(
     let outcome = ApplyOutcome { finished_at: finished.then(|| etcd.date().into()), summary };
     let raft_index = seen.raft_index.unwrap_or_default();
     let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
-    let mut members = settings.clone();
+    let SettingsRecord { given: mut members, mut originals } = settings.clone();
     members.0.retain(|id, _| seen.member(*id).is_some());
-    let settings =
-        (!members.0.is_empty()).then_some(Settings { cluster: seen.cluster_id, members });
+    originals.retain(|id, key| members.contains(id, key));
+    let settings = (!members.0.is_empty()).then_some(Settings {
+        cluster: seen.cluster_id,
+        members,
+        originals,
+    });
     // Serializing strings and numbers cannot fail.
     let record = serde_json::to_string(&Record { apply, intent, settings, change, outcome })
         .unwrap_or_default();
     let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
     else {
         deferred::remove(etcd, seen, LAST_APPLY_KEY);
-        deferred::remove(etcd, seen, STARTS);
+        forget_noted_starts(etcd, seen);
         return Ok(Written::InCluster);
     };
     // A reboot must not be repeated from any machine, so only the cluster's own record will do.
@@ -109,7 +123,7 @@ pub(crate) async fn write(
         && let Ok(present) = in_cluster(etcd, seen).await
     {
         deferred::add(etcd, seen, LAST_APPLY_KEY, record, present.as_deref())?;
-        deferred::remove(etcd, seen, STARTS);
+        forget_noted_starts(etcd, seen);
         return Ok(Written::Deferred);
     }
     Err(failure)
@@ -214,31 +228,43 @@ pub(crate) async fn reopen_change(etcd: &impl Etcd, plan_id: &str) -> Result<(),
 pub(crate) async fn settings(
     etcd: &impl Etcd,
     seen: &Observation,
-) -> Result<GivenSettings, UnreadKeys> {
+) -> Result<SettingsRecord, UnreadKeys> {
     // An outage is not made longer by a request for a key that the observation did not find.
     if seen.leader.is_none() && seen.last_apply.is_none() {
-        return Ok(GivenSettings::default());
+        return Ok(SettingsRecord::default());
     }
     let found = match read(etcd, seen).await {
         Ok(found) => found,
         Err(why) if is_auth_error(&why) => return Err(UnreadKeys::Denied(why.into())),
         Err(why) => return Err(UnreadKeys::Failed(why.into())),
     };
-    let Some(value) = &found else { return Ok(GivenSettings::default()) };
+    let Some(value) = &found else { return Ok(SettingsRecord::default()) };
     let SettingsPart { settings } = json::read(&String::from_utf8_lossy(value)).map_err(|why| {
         UnreadKeys::Failed(format!("`{LAST_APPLY_KEY}` is damaged: {why}").into())
     })?;
     let settings =
         settings.filter(|settings| settings.cluster == seen.cluster_id && !has_new_log(seen));
-    let mut members = settings.map(|settings| settings.members).unwrap_or_default();
+    let mut record = settings.map(SettingsRecord::from).unwrap_or_default();
+
     // A run on another machine has not known of the starts whose record waits here.
     if let Some(waiting) = Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY)
         && let Ok(SettingsPart { settings: Some(waiting) }) = json::read(waiting)
     {
-        members.forget_what_differs(&waiting.members);
+        add_unrecorded_starts(&mut record, &waiting.into());
     }
-    members.forget_what_differs(&noted_starts(etcd, seen));
-    Ok(members)
+    add_unrecorded_starts(&mut record, &noted_starts(etcd, seen));
+    Ok(record)
+}
+
+/// Marks the settings as unknown that starts from this machine may have changed.
+fn add_unrecorded_starts(record: &mut SettingsRecord, starts: &SettingsRecord) {
+    for (id, originals) in &starts.originals.0 {
+        let mut new = originals.clone();
+        new.retain(|key, _| record.originals.get(*id, key).is_none());
+        record.add_originals(*id, &new);
+    }
+    record.given.forget_what_differs(&starts.given);
+    record.originals.retain(|id, key| record.given.contains(id, key));
 }
 
 /// Notes on this machine that a member may get the settings of its entry, although no record can be written.
@@ -247,21 +273,34 @@ pub(crate) fn note_start(
     seen: &Observation,
     id: MemberId,
     entry: &MemberSpec,
+    originals: &Values,
 ) -> Result<(), Finding> {
     let earlier = noted_starts(etcd, seen);
     let mut starts = earlier.clone();
-    starts.confirm(id, entry);
-    starts.forget_what_differs(&earlier);
-    deferred::add(etcd, seen, STARTS, json::write(&starts), None)
+    starts.add_originals(id, originals);
+    starts.given.confirm(id, entry);
+    starts.given.forget_what_differs(&earlier.given);
+
+    if starts.originals != earlier.originals {
+        deferred::add(etcd, seen, START_ORIGINALS, json::write(&starts.originals), None)?;
+    }
+    deferred::add(etcd, seen, STARTS, json::write(&starts.given), None)
 }
 
 pub(crate) fn has_noted_starts(etcd: &impl Etcd, seen: &Observation) -> bool {
-    noted_starts(etcd, seen).0.values().any(|settings| !settings.is_empty())
+    noted_starts(etcd, seen).given.0.values().any(|settings| !settings.is_empty())
 }
 
-fn noted_starts(etcd: &impl Etcd, seen: &Observation) -> GivenSettings {
+fn noted_starts(etcd: &impl Etcd, seen: &Observation) -> SettingsRecord {
     let deferred = Deferred::load(etcd, seen);
-    deferred.last_value(STARTS).and_then(|text| json::read(text).ok()).unwrap_or_default()
+    let given = deferred.last_value(STARTS).and_then(|text| json::read(text).ok());
+    let originals = deferred.last_value(START_ORIGINALS).and_then(|text| json::read(text).ok());
+    SettingsRecord { given: given.unwrap_or_default(), originals: originals.unwrap_or_default() }
+}
+
+fn forget_noted_starts(etcd: &impl Etcd, seen: &Observation) {
+    deferred::remove(etcd, seen, STARTS);
+    deferred::remove(etcd, seen, START_ORIGINALS);
 }
 
 /// A restore by hand can bring back the old ids, but its raft log begins anew.

@@ -10,11 +10,12 @@ use crate::base::text::{Say, Text};
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{self, ApiReadiness, ApiServer, ControlPlane};
+use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
 use crate::evidence::reboots::BootId;
 use crate::evidence::recording::Recording;
+use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{Machines, Script};
 use crate::plan::document::Document;
 use crate::plan::hooks::HookCall;
@@ -26,8 +27,16 @@ impl HostOperations for Machines {
         Box::pin(self.log_in_ahead()).await;
     }
 
-    async fn facts(&self, live: &Observation, given: &GivenSettings) -> Option<hosts::Sites> {
-        self.host_facts(live, given).await
+    async fn facts(&self, live: &Observation, recorded: &SettingsBase) -> Option<hosts::Sites> {
+        self.host_facts(live, recorded).await
+    }
+
+    fn local_settings(&self, job: &Job) -> Option<HostSettings> {
+        self.local_settings(job)
+    }
+
+    fn originals(&self, start: &Job) -> StartOriginals {
+        self.originals(start)
     }
 
     async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {

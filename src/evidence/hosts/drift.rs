@@ -154,8 +154,8 @@ pub(crate) fn variables(entry: &MemberSpec) -> Values {
 /// The listen URLs of an entry, whether they are its own or the defaults.
 pub(crate) fn listeners_of(entry: &MemberSpec) -> [(Key, &Urls); 2] {
     [
-        (Key::named("ETCD_LISTEN_PEER_URLS"), &entry.host.listen_peer_urls),
-        (Key::named("ETCD_LISTEN_CLIENT_URLS"), &entry.host.listen_client_urls),
+        (Key::LISTEN_PEER_URLS, &entry.host.listen_peer_urls),
+        (Key::LISTEN_CLIENT_URLS, &entry.host.listen_client_urls),
     ]
 }
 

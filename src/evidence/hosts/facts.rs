@@ -12,11 +12,12 @@ use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
 use crate::cluster::survey::ListedMember;
-use crate::config::{NotUnderstood, Stored, Values};
+use crate::config::{Key, NotUnderstood, Stored, Values};
 use crate::evidence::hosts::{
     ApiServer, BootFacts, CrashHistory, CrashLoop, Listener, Readiness, Recreation, Starter,
     Supervisor, Unsupported,
 };
+use crate::evidence::originals::{HostOriginal, HostSettings};
 
 /// What a probe found for one member on one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -33,6 +34,9 @@ pub(crate) struct HostFacts {
     /// The settings of the next start, if they can be read.
     #[serde(skip_serializing_if = "is_default")]
     pub stored: Option<Stored>,
+    /// The values that etcdplan has overridden.
+    #[serde(skip_serializing_if = "is_default")]
+    pub originals: BTreeMap<Key, HostOriginal>,
     /// Why the stored settings cannot be read.
     #[serde(skip_serializing_if = "is_default")]
     pub not_understood: Option<NotUnderstood>,
@@ -400,6 +404,12 @@ impl HostFacts {
     /// The stored settings, or else those of the process.
     pub(crate) fn settings(&self) -> Option<Values> {
         self.stored.as_ref().map(Stored::values).or_else(|| self.running().cloned())
+    }
+
+    /// The stored settings with their originals. Returns `None` if they cannot be read.
+    pub(crate) fn host_settings(&self) -> Option<HostSettings> {
+        let current = self.stored.as_ref()?.values();
+        Some(HostSettings { current, originals: self.originals.clone() })
     }
 
     /// The settings of the process, if they are known.

@@ -24,11 +24,29 @@ impl ProcessDriver {
         let Some(pid) = holder(&data.join("member/snap/db"), started) else {
             return Err(verify_start::not_verified(start));
         };
-        let settings = settings_of(pid, &start.entry.as_ref().map(variables).unwrap_or_default());
+
+        let local = self.settings(start);
+        let start = &local.reveal(start);
+        let wanted = start.entry.as_ref().map(variables).unwrap_or_default();
+        let mut settings = settings_of(pid);
+        for (key, value) in settings.iter_mut().flatten() {
+            *value = secret_values::redacted(key, value, &wanted);
+        }
+
         let process =
             RunningEtcd { pid, settings, is_supervised: true, has_deleted_database: false };
-        verify_start::compare(start, HostFacts { process: Some(process), ..HostFacts::default() })
+        verify_start::compare(start, HostFacts { process: Some(process), ..HostFacts::default() })?;
+        self.store_originals(start, &local.file.without_restored(&start.managed))
     }
+}
+
+/// The settings of the process that has this data open, with their secrets.
+pub(super) fn running_settings(data: &Path) -> Option<Values> {
+    if !storage::is_in_use(data) {
+        return None;
+    }
+    let started = process_in(&data.with_file_name("etcd.pid")).map(|(pid, _)| pid);
+    settings_of(holder(&data.join("member/snap/db"), started)?)
 }
 
 /// The process that has a database open: the one that was `started`, unless that is a wrapper.
@@ -43,7 +61,7 @@ fn holder(database: &Path, started: Option<u32>) -> Option<u32> {
 }
 
 /// `None`: they cannot be read, or are in a configuration file.
-fn settings_of(pid: u32, wanted: &Values) -> Option<Values> {
+fn settings_of(pid: u32) -> Option<Values> {
     let words = |name| {
         let bytes = fs::read(format!("/proc/{pid}/{name}")).ok()?;
         Some(
@@ -56,10 +74,6 @@ fn settings_of(pid: u32, wanted: &Values) -> Option<Values> {
     let environment = words("environ")?;
     let pairs = environment.iter().filter_map(|variable| variable.split_once('='));
     let environment = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let mut values =
-        config::of_process(&words("cmdline")?, &environment, |key| wanted.contains_key(key));
-    for (key, value) in &mut values {
-        *value = secret_values::redacted(key, value, wanted);
-    }
+    let values = config::of_process(&words("cmdline")?, &environment, |_| true);
     (!values.contains_key(&Key::CONFIG_FILE)).then_some(values)
 }

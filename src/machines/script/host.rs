@@ -7,6 +7,7 @@ use crate::cluster::op::Op;
 use crate::evidence::hosts::{
     Compose, Container, HostFacts, Kubelet, Standalone, Starter, Supervisor, Unit,
 };
+use crate::evidence::originals::OriginalsFile;
 use crate::evidence::reboots::BootId;
 use crate::plan::host_settings::FIRST_START;
 use crate::plan::job::Job;
@@ -28,6 +29,8 @@ pub(in crate::machines) struct Host {
     pub may_write_settings: bool,
     /// The edited settings files, for a script over ssh, which does not compare settings.
     pub files: Vec<FileWrite>,
+    /// The originals of those settings, if they change.
+    pub originals: Option<OriginalsWrite>,
     /// Whether the driver knows that nothing starts the stopped member again.
     pub is_disabled: bool,
     /// Another unit or manifest that starts etcd on this data.
@@ -109,6 +112,14 @@ pub(in crate::machines) struct FileWrite {
     /// The mode and the owner, if the file is new.
     pub mode: &'static str,
     pub owner: String,
+}
+
+/// A host's file of originals, before and after the settings are written.
+#[derive(Clone, Debug)]
+pub(in crate::machines) struct OriginalsWrite {
+    pub name: String,
+    pub before: OriginalsFile,
+    pub after: OriginalsFile,
 }
 
 impl Host {

@@ -37,6 +37,7 @@ pub(super) enum Part {
     // Only over ssh.
     OtherStartersOverSsh,
     WriteSettingsOverSsh,
+    Originals,
     StopPod,
     StartPod,
     NewProcess,
@@ -120,7 +121,12 @@ impl Recipe {
         let parts = &mut recipe.parts;
         match role {
             SupervisorUse::Starts => {
-                parts.extend([Part::CheckData, Part::WriteSettingsOverSsh, Part::RetryAndReport]);
+                parts.extend([
+                    Part::CheckData,
+                    Part::WriteSettingsOverSsh,
+                    Part::Originals,
+                    Part::RetryAndReport,
+                ]);
                 parts.extend::<&[Part]>(match host.runner {
                     Some(Runner::Pod(_)) => &[Part::StopPod, Part::StartPod, Part::NewProcess],
                     _ => &[Part::Systemd, Part::StartUnit],
@@ -300,6 +306,7 @@ impl Part {
             Self::Selinux => file!("discover/selinux"),
             Self::OtherStartersOverSsh => file!("stop/other_starters_over_ssh"),
             Self::WriteSettingsOverSsh => file!("start/write_settings_over_ssh"),
+            Self::Originals => file!("start/originals"),
             Self::StopPod => file!("stop/static_pod"),
             Self::StartPod => file!("start/static_pod"),
             Self::NewProcess => file!("start/new_process"),

@@ -7,7 +7,8 @@ use crate::base::text::sha256;
 use crate::cluster::action;
 use crate::cluster::op::{Op, force_new_cluster_token};
 use crate::evidence::hosts::{Container, ManifestState, Starter};
-use crate::machines::script::host::{ContainerMaker, FileWrite, Host, Runner};
+use crate::evidence::originals::OriginalsFile;
+use crate::machines::script::host::{ContainerMaker, FileWrite, Host, OriginalsWrite, Runner};
 use crate::machines::script::{Script, quote};
 use crate::plan::job::Job;
 use crate::topology::MemberSpec;
@@ -47,6 +48,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
     ];
     all.extend(host.is_guess.then(|| ("is_guess", yes_or_no(true))));
     all.extend(of_runner(host.runner.as_ref()));
+    all.extend(of_originals(host.originals.as_ref()));
     all.extend(move_variables(job, host));
     all.extend(recovery_variables(job, host));
     all
@@ -114,6 +116,17 @@ fn of_container(container: &Container, maker: &ContainerMaker) -> Variables {
             compose.map(|compose| compose.project.directory.clone()).unwrap_or_default(),
         ),
         ("SERVICE", compose.map(|compose| compose.service.clone()).unwrap_or_default()),
+    ]
+}
+
+fn of_originals(write: Option<&OriginalsWrite>) -> Variables {
+    let encoded = |file: Option<&OriginalsFile>| {
+        BASE64_STANDARD.encode(file.and_then(OriginalsFile::text).unwrap_or_default())
+    };
+    vec![
+        ("ORIGINALS_NAME", write.map(|write| write.name.clone()).unwrap_or_default()),
+        ("ORIGINALS_BEFORE", encoded(write.map(|write| &write.before))),
+        ("ORIGINALS_AFTER", encoded(write.map(|write| &write.after))),
     ]
 }
 

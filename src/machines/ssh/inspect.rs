@@ -21,6 +21,7 @@ impl SshDriver {
         let name = || job.member.clone();
         let probed = self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
         states.supervised.extend(probed.is_supervised().then(name));
+        states.settings.extend(probed.facts.host_settings().map(|settings| (name(), settings)));
         states.api_servers.extend(probed.facts.api_server.clone().map(|server| (name(), server)));
         if probed.facts.awaits_kubeadm && probed.has_only_a_kubelet() {
             states.awaiting_kubeadm.insert(name());

@@ -103,12 +103,19 @@ impl SshDriver {
         if self.restarts_on_old_host(start) {
             return Ok(());
         }
-        let facts = self.probe(start).await?.facts;
-        if facts.process.is_some() {
-            return verify_start::compare(start, facts);
+        let probed = self.probe(start).await?;
+        if probed.facts.process.is_none() {
+            self.client.recent.forget();
+            return Err(verify_start::no_process(start));
         }
-        self.client.recent.forget();
-        Err(verify_start::no_process(start))
+
+        let originals = probed.originals_after_revert(start);
+        verify_start::compare(start, probed.facts)?;
+        if let Some(originals) = originals {
+            // If this fails, plans ignore an original that is in effect, and the next start drops it.
+            let _ = self.client.run(&Script::store_originals(start, originals), &mut drop).await;
+        }
+        Ok(())
     }
 
     pub(in crate::machines) fn data_directory(&self, job: &Job) -> Option<String> {
@@ -140,6 +147,9 @@ impl SshDriver {
             let changes = self.check_start(job, &mut probed).await?;
             // The check has learnt more about a container.
             host = Host::probed(job, &probed.facts);
+            if let Some(originals) = self.originals.get(&job.member) {
+                host.originals = probed.originals_around(job, originals, &changes);
+            }
             host.files = probed.files_with(&changes).map_err(|why| {
                 let (member, host) = (&job.member, &job.place().host);
                 Finding::error(

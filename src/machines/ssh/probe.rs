@@ -22,6 +22,7 @@ mod inventory;
 mod key_pair;
 mod kubelet;
 mod last_start;
+mod originals;
 mod parse;
 mod peer_connections;
 mod readiness;

@@ -17,7 +17,9 @@ pub(crate) struct SettingsSource<'a> {
     pub host: &'a str,
     pub facts: &'a HostFacts,
     entry: &'a MemberSpec,
-    /// The settings of the other members.
+    /// The settings to inherit, as they are on the peer's host.
+    values: Values,
+    /// The settings of the other members, both current and original.
     others: Vec<Values>,
 }
 
@@ -33,7 +35,8 @@ impl<'a> SettingsSource<'a> {
     ) -> Option<Self> {
         let peer = |member: LiveMember, site: Option<&'a Site>| {
             let facts = site?.facts().ok().filter(|facts| is_configured(facts))?;
-            Some(Self { member, host: &site?.host, facts, entry, others: Vec::new() })
+            let values = facts.settings()?;
+            Some(Self { member, host: &site?.host, facts, entry, values, others: Vec::new() })
         };
         let named = live.members.iter().filter(|member| member.name.is_some());
         let mut peers: Vec<_> =
@@ -53,8 +56,38 @@ impl<'a> SettingsSource<'a> {
             (fits(entry, &peer.member), runs, leaves, live.leads(&peer.member), peer.member.id)
         })?;
         let others = peers.iter().filter(|peer| peer.member.id != chosen.member.id);
-        let others = others.filter_map(|peer| peer.facts.settings()).collect();
+        let with_originals = |peer: &Self| {
+            [
+                peer.values.clone(),
+                peer.reverting(peer.facts.originals.keys(), &Values::new()).values,
+            ]
+        };
+        let others = others.flat_map(with_originals).collect();
         Some(Self { others, ..chosen.clone() })
+    }
+
+    /// This peer with the originals of some settings. `recorded` has its originals in the cluster's record.
+    pub(super) fn reverting<'k>(
+        &self,
+        keys: impl IntoIterator<Item = &'k Key>,
+        recorded: &Values,
+    ) -> Self {
+        let mut peer = self.clone();
+        let Some(host) = self.facts.host_settings() else { return peer };
+        for key in keys {
+            let original = host.original(key, recorded.get(key), "");
+            if original.is_empty() {
+                peer.values.remove(key);
+            } else {
+                peer.values.insert(key.clone(), original);
+            }
+        }
+        peer
+    }
+
+    /// Whether the entry describes this very peer, which moves or is replaced.
+    pub(super) fn is_same_member(&self) -> bool {
+        fits(self.entry, &self.member)
     }
 
     /// The settings that a host inherits from this peer, rewritten for that host.
@@ -74,7 +107,7 @@ impl<'a> SettingsSource<'a> {
         // etcd cannot listen on a host name, so in a listener an address becomes that of the same interface.
         let mut of_listeners = renaming.clone().keeping_addresses();
         self.add_interfaces(&mut of_listeners, &facts.machine);
-        let mut values = self.facts.settings().unwrap_or_default();
+        let mut values = self.values.clone();
         values.retain(|key, value| {
             is_inheritable(key)
                 && ![secret_values::WITHHELD, secret_values::OTHER].contains(&&**value)

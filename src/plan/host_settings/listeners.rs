@@ -9,13 +9,10 @@ use crate::config::{Key, Values};
 use crate::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
 
-const PEERS: Key = Key::named("ETCD_LISTEN_PEER_URLS");
-const CLIENTS: Key = Key::named("ETCD_LISTEN_CLIENT_URLS");
-
 /// Every setting that makes etcd listen.
 pub(crate) const LISTENERS: [Key; 4] = [
-    PEERS,
-    CLIENTS,
+    Key::LISTEN_PEER_URLS,
+    Key::LISTEN_CLIENT_URLS,
     Key::named("ETCD_LISTEN_CLIENT_HTTP_URLS"),
     Key::named("ETCD_LISTEN_METRICS_URLS"),
 ];
@@ -33,13 +30,13 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
         (facts.settings().unwrap_or_default(), job.live.as_ref().filter(|_| !job.is_new()));
     let sides = [
         Side {
-            key: PEERS,
+            key: Key::LISTEN_PEER_URLS,
             wanted: &entry.host.listen_peer_urls,
             advertised: &entry.peer_urls,
             before: live.map(|live| &live.peer_urls),
         },
         Side {
-            key: CLIENTS,
+            key: Key::LISTEN_CLIENT_URLS,
             wanted: &entry.host.listen_client_urls,
             advertised: &entry.client_urls,
             before: live.map(|live| &live.client_urls),
@@ -61,7 +58,15 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
             && side.before == Some(side.advertised)
             && live.is_some_and(|live| live.health == Health::Healthy);
         let value = if works { present } else { side.merge(&present, is_default, facts) };
-        merged.insert(side.key, value.to_string());
+        let mut value = value.to_string();
+
+        // A revert also restores the order of the URLs.
+        if let Some(original) = facts.originals.get(&side.key)
+            && side.key.is_same(Some(&value), Some(&original.value))
+        {
+            value.clone_from(&original.value);
+        }
+        merged.insert(side.key, value);
     }
     merged
 }

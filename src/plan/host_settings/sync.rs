@@ -11,10 +11,10 @@ use crate::base::url::Urls;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::Key;
-use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{Drift, HostFacts, Site, unchecked};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::request::Request;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
@@ -56,7 +56,7 @@ struct Unresolved {
 
 /// One member, and what it is compared with.
 struct Subject<'a> {
-    /// With an empty value for each setting that the file has dropped.
+    /// With the original or an empty value for each setting that the file has dropped.
     entry: MemberSpec,
     /// The listeners that the file has dropped.
     closed: Urls,
@@ -71,7 +71,7 @@ impl SettingsSync {
     pub(crate) fn new(
         topology: &Topology,
         seen: &Recording,
-        record: &GivenSettings,
+        record: &SettingsBase,
         request: &Request,
     ) -> Self {
         let Some(change) = request.change() else { return Self::default() };
@@ -87,10 +87,10 @@ impl SettingsSync {
         for site in seen.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| topology.member(name));
             let live = site.member_id.and_then(|id| seen.live.member(id));
-            let (Some(mut entry), Some(live)) = (entry.cloned(), live) else { continue };
-            record.add_removals(live.id, &mut entry);
+            let (Some(entry), Some(live)) = (entry, live) else { continue };
+            let entry = record.with_reverts(live.id, entry);
             let (closed, was_restarted) =
-                (record.closed_listeners(live.id, &entry), begun.contains(&entry.name));
+                (record.given.closed_listeners(live.id, &entry), begun.contains(&entry.name));
             sync.compare(
                 &Subject { entry, closed, live, site, was_restarted },
                 topology,

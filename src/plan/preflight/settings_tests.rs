@@ -3,7 +3,7 @@
 use super::fixture::{Bed, codes};
 use super::review;
 use crate::config::Key;
-use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::host_settings::sync::SettingsSync;
 use crate::plan::request::{ChangeRequest, Request, Task};
 
@@ -99,7 +99,7 @@ fn sync_restarts_each_member_that_differs_now_or_at_its_next_start() {
     let request = Request { task, ..Request::default() };
     let restarts = |bed: &Bed| {
         let sync =
-            SettingsSync::new(&bed.topology, &bed.recording(), &GivenSettings::default(), &request);
+            SettingsSync::new(&bed.topology, &bed.recording(), &SettingsBase::default(), &request);
         sync.restarts.keys().map(ToString::to_string).collect::<Vec<_>>()
     };
     bed.ask_for("GOGC", "50");

@@ -63,6 +63,7 @@ fn choose(
     let implied = before_removal(now, &fresh, replace).map(|then| {
         let mut then = Recording::from(then);
         then.evidence.settings = now.evidence.settings.clone();
+        then.evidence.originals = now.evidence.originals.clone();
         find_steps(&then, request).intent(Restarted::default())
     });
     let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else {
@@ -99,6 +100,10 @@ fn choose(
             return instead(find_steps(now, &interrupted.with_restarts_left(request)));
         }
         if interrupted.has_unrecorded_start(&fresh, request) {
+            return instead(fresh);
+        }
+        // The interrupted plan would revert settings that the hosts have contradicted since.
+        if fresh.settings_base().is_some_and(|base| !base.corrected.is_empty()) {
             return instead(fresh);
         }
         // The alarm would keep the interrupted plan from ever being recorded as finished.
@@ -141,6 +146,7 @@ fn recording_then(intent: &Intent, now: &Observation) -> Recording {
     let live = Observation { raft_index: now.raft_index, last_apply: None, ..intent.base.clone() };
     let mut recording = Recording::from(live);
     recording.evidence.settings = intent.settings.clone();
+    recording.evidence.originals = intent.originals.clone();
     if let Some(divergence) = &intent.divergence {
         recording.evidence.data.groups.extend(divergence.groups.clone());
     }
@@ -158,6 +164,9 @@ fn adopt_newer_settings(then: &mut Recording, intent: &Intent, now: &Recording) 
             && let Some(new) = now.evidence.settings.0.get(&member.id).filter(|new| *new != old)
         {
             old.clone_from(new);
+            let originals = now.evidence.originals.0.get(&member.id).cloned();
+            then.evidence.originals.0.remove(&member.id);
+            then.evidence.originals.0.extend(originals.map(|originals| (member.id, originals)));
             member.quota = now.live.member(member.id).and_then(|live| live.quota);
         }
     }

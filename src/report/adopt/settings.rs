@@ -9,7 +9,8 @@ use crate::config::Key;
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostFacts, Sites};
-use crate::evidence::secret_values::{WITHHELD, is_secret};
+use crate::evidence::originals::is_placeholder;
+use crate::evidence::secret_values::is_secret;
 use crate::topology::identity;
 
 pub(super) type Variables = BTreeSet<(String, String)>;
@@ -31,7 +32,7 @@ impl HostEnv {
         Self { shared, own }
     }
 
-    /// The settings that an earlier apply has recorded. A file that lacks them would remove them.
+    /// The settings that an earlier apply has recorded. A file that lacks them would revert them.
     ///
     /// The file cannot repeat a secret or an unknown value. Others can write the record, so only the variables of etcd
     /// and of Go are copied from it.
@@ -43,15 +44,19 @@ impl HostEnv {
         let mut own = BTreeMap::new();
         for member in &live.members {
             let variables: &mut Variables = own.entry(member.id).or_default();
-            for (key, value) in record.0.get(&member.id).into_iter().flatten() {
+            let written = written_on_host(member, hosts);
+            let mut given = written.clone();
+            given.extend(record.0.get(&member.id).cloned().unwrap_or_default());
+            for (key, value) in &given {
                 let name = key.as_str();
-                if value.as_deref() == Some("") || identity(name).is_some() {
+                let is_long_removed = value.as_deref() == Some("") && !written.contains_key(key);
+                if is_long_removed || identity(name).is_some() {
                     continue;
                 }
                 let is_of_go =
                     name.starts_with("GO") && name.bytes().all(|it| it.is_ascii_uppercase());
                 let is_plain = |value: &&String| {
-                    *value != WITHHELD && !is_secret(name, value) && !value.contains("${")
+                    !is_placeholder(value) && !is_secret(name, value) && !value.contains("${")
                 };
                 let value = value.as_ref().filter(is_plain).filter(|_| key.is_known() || is_of_go);
                 let value = value.filter(|value| !was_edited(key, value, member, hosts));
@@ -61,6 +66,16 @@ impl HostEnv {
         }
         Ok(Self::new(own))
     }
+}
+
+/// The settings that a host knows to be etcdplan's. The record lacks them after a restore, or without the policy.
+fn written_on_host(member: &LiveMember, hosts: &Sites) -> BTreeMap<Key, Option<String>> {
+    let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+    let host = facts.and_then(HostFacts::host_settings).unwrap_or_default();
+    let written = host.originals.iter().filter(|(_, original)| !original.is_overwritten);
+    written
+        .map(|(key, _)| (key.clone(), Some(host.current.get(key).cloned().unwrap_or_default())))
+        .collect()
 }
 
 /// The recorded value must not undo what somebody has since set on the host.
@@ -78,5 +93,5 @@ fn not_repeated(name: &str) -> Finding {
         "the file lacks `policy.syncSettings`, so plans will not show a changed setting",
     )
     .detail(format!("an earlier apply set `{name}`, and `adopt` cannot copy its value"))
-    .detail("with that policy, a plan would remove each recorded setting that the file lacks")
+    .detail("with that policy, a plan would revert each recorded setting that the file lacks")
 }

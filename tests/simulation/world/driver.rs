@@ -8,10 +8,10 @@ use etcdplan::action::{HostTask, Origin};
 use etcdplan::amount::Size;
 use etcdplan::finding::{Finding, permit};
 use etcdplan::internal::{
-    ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Document, GivenSettings, Hook,
-    HookCall, HostOperations, HostReport, HostSection, Inspected, Inspection, Job, JobKind, OnCopy,
-    ProcessIds, Purpose, Recording, Say, Sites, StoredState, V2Keys, check_before_start,
-    check_disks_are_empty, check_owner, review_findings,
+    ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Document, Hook, HookCall,
+    HostOperations, HostReport, HostSection, HostSettings, Inspected, Inspection, Job, JobKind,
+    OnCopy, ProcessIds, Purpose, Recording, Say, SettingsBase, Sites, StartOriginals, StoredState,
+    V2Keys, check_before_start, check_disks_are_empty, check_owner, review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
@@ -125,7 +125,8 @@ impl World {
         Ok(())
     }
 
-    fn start(&mut self, job: &Job, driver: Driver, live: &Observation) -> Result<(), Finding> {
+    fn start(&mut self, job: &Job, site: &Site, live: &Observation) -> Result<(), Finding> {
+        let driver = site.driver;
         let number = host_number(&job.place().host);
         let host = self.reach(&job.place().host)?;
         let is_removed = |data: &mut Data| {
@@ -145,6 +146,9 @@ impl World {
         }
         if driver == Driver::Process {
             check_program(job, host)?;
+        }
+        if site.keeps_originals() {
+            [_, host.originals] = host.local_settings().originals_around(job);
         }
         host.stored = Some(settings(job, host, driver));
         host.starts_at_boot = true;
@@ -329,9 +333,7 @@ impl State {
     fn work(&mut self, job: &Job, live: &Observation) -> Result<(), Finding> {
         let world = &mut self.world;
         match &job.task {
-            HostTask::Start { .. } | HostTask::Restart { .. } => {
-                world.start(job, self.site.driver, live)
-            }
+            HostTask::Start { .. } | HostTask::Restart { .. } => world.start(job, &self.site, live),
             HostTask::Stop { at } => world.stop(job, &at.host),
             HostTask::MoveData { from, to } => world.move_data(job, &from.host, &to.host),
             HostTask::Wipe { at } => {
@@ -376,6 +378,13 @@ impl State {
 }
 
 impl Machines {
+    fn settings_on(&self, address: &str) -> Option<HostSettings> {
+        self.0.with(|State { world, site, .. }| {
+            let host = world.reach(address).ok()?;
+            site.keeps_originals().then(|| host.local_settings().redacted())
+        })
+    }
+
     fn inspected(&self, job: &Job) -> Result<Inspected, Finding> {
         self.0.with(|state| state.world.inspect(&job.place().host)).map(Inspected::from)
     }
@@ -391,7 +400,27 @@ impl Machines {
 impl HostOperations for Machines {
     async fn log_in_ahead(&self) {}
 
-    async fn check_started(&self, _: &Job) -> Result<(), Finding> {
+    fn local_settings(&self, job: &Job) -> Option<HostSettings> {
+        if self.0.with(|state| state.site.refreshes()) {
+            return None;
+        }
+        let live = job.live.as_ref().map(|live| live.peer_urls.first_host());
+        self.settings_on(live.unwrap_or(&job.place().host))
+    }
+
+    fn originals(&self, start: &Job) -> StartOriginals {
+        self.settings_on(&start.place().host)
+            .map(|host| host.originals_for(&start.managed))
+            .unwrap_or_default()
+    }
+
+    async fn check_started(&self, start: &Job) -> Result<(), Finding> {
+        self.0.with(|state| {
+            let host = state.world.host(host_number(&start.place().host));
+            if host.process.is_some() {
+                host.originals = host.originals.clone().without_restored(&start.managed);
+            }
+        });
         Ok(())
     }
 
@@ -423,7 +452,7 @@ impl HostOperations for Machines {
         None
     }
 
-    async fn facts(&self, live: &Observation, _: &GivenSettings) -> Option<Sites> {
+    async fn facts(&self, live: &Observation, _: &SettingsBase) -> Option<Sites> {
         self.0.with(|state| Some(state.world.facts_of_all(state.probed_file.as_ref()?, Some(live))))
     }
 
@@ -433,6 +462,9 @@ impl HostOperations for Machines {
         for entry in &topology.members {
             if let Some(server) = servers.remove(entry.address()) {
                 all.add_api_server(entry.name.clone(), server);
+            }
+            if let Some(settings) = self.settings_on(entry.address()) {
+                all.add_settings(entry.name.clone(), settings);
             }
             match self.0.with(|state| state.world.inspect(entry.peer_urls.first_host())) {
                 Ok(found) => _ = all.inspections.insert(entry.name.clone(), found),

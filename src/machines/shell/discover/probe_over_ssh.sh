@@ -89,6 +89,13 @@ unit_files() {
   done
 }
 
+# The values that settings had before etcdplan wrote them, in one file for each unit, manifest or container.
+originals() {
+  for file in /var/lib/etcdplan/originals/*.json; do
+    [ ! -f "$file" ] || encoded "${file##*/}" "$file"
+  done
+}
+
 units() {
   systemctl show --property Id,Names,LoadState,ActiveState,UnitFileState,MainPID,WantedBy,RequiredBy -- "$@"
 }

@@ -2,7 +2,9 @@
 write_files() {
   last_written=
   each_file is_unchanged
+  store_originals "$ORIGINALS_BEFORE"
   each_file write_file
+  [ "$ORIGINALS_AFTER" = "$ORIGINALS_BEFORE" ] || store_originals "$ORIGINALS_AFTER"
 }
 
 # These take: PATH DIGEST-BEFORE DIGEST-AFTER MODE-IF-NEW OWNER-IF-NEW BASE64

@@ -1,15 +1,13 @@
 //! Turns the raw evidence about a member into facts, which hold no secret.
 
 use crate::config::{self, Key, Stored, Syntax, Values};
-use crate::evidence::hosts::{
-    HostFacts, ManifestState, RunningEtcd, Supervisor, Unsupported, variables,
-};
+use crate::evidence::hosts::{HostFacts, ManifestState, RunningEtcd, Supervisor, Unsupported};
 use crate::evidence::{debug_log, secret_values};
 use crate::machines::ssh::probe::find_supervisor_and_data::FoundMember;
 use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::inventory::Inventory;
 use crate::machines::ssh::probe::parse::{RawDirectory, RawProcess};
-use crate::machines::ssh::probe::{Target, api_server, kubelet};
+use crate::machines::ssh::probe::{Target, api_server, kubelet, originals};
 
 const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
 
@@ -59,7 +57,7 @@ impl Inventory<'_> {
                 _ => {}
             }
         }
-        let wanted = target.entry.as_ref().map(variables).unwrap_or_default();
+        let wanted = self.wanted(target, own, &facts);
         facts.process = process.map(|process| RunningEtcd {
             pid: process.pid,
             settings: self.running(process, facts.stored.as_ref(), &wanted),
@@ -70,6 +68,10 @@ impl Inventory<'_> {
         client_urls.extend(target.member.iter().flat_map(|member| &member.client_urls));
         let manifests = kubelet::manifests(&self.kubelets, &self.files);
         facts.api_server = api_server::find(&manifests, &facts, &client_urls);
+        if facts.stored.is_some() {
+            let file = self.originals_of(&facts);
+            facts.originals = file.pending(&originals::stored_values(own), facts.running());
+        }
         redact(&mut facts, &wanted);
         facts
     }
@@ -180,6 +182,11 @@ fn redact(facts: &mut HostFacts, wanted: &Values) {
             || wanted.contains_key(key)
             || [Key::IMAGE, Key::STARTUP_FAILURES].contains(key)
     };
+    for (key, value) in wanted {
+        if secret_values::is_secret(key.as_str(), value) {
+            debug_log::hide(value);
+        }
+    }
     if let Some(stored) = &mut facts.stored {
         for (key, setting) in &stored.settings {
             if secret_values::is_secret(key.as_str(), &setting.value) {

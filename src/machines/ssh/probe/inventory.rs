@@ -31,6 +31,7 @@ enum Topic {
     Kubelets,
     UnitFiles,
     Engines,
+    Originals,
 }
 
 pub(super) struct Inventory<'a> {
@@ -51,6 +52,8 @@ pub(super) struct Inventory<'a> {
     pub awaits_kubeadm: bool,
     pub engines: Engines,
     pub files: Files,
+    /// The files of originals, by name.
+    pub originals: Answer,
     pub installations: Vec<Installation>,
     pub directories: BTreeMap<Directories, RawDirectory>,
     units: Vec<UnitState>,
@@ -70,6 +73,7 @@ impl<'a> Inventory<'a> {
             (Topic::Kubelets, "kubelets"),
             (Topic::UnitFiles, "unit_files"),
             (Topic::Engines, "engines"),
+            (Topic::Originals, "originals"),
         ];
         let answers = session
             .recall_named(questions.map(|(topic, question)| (topic, question.to_owned())).into())
@@ -115,6 +119,7 @@ impl<'a> Inventory<'a> {
             engines: Engines::parse(answers.to(&Topic::Engines), &processes),
             processes,
             files: Files::default(),
+            originals: Answer(answers.to(&Topic::Originals).0.clone()),
             installations: Vec::new(),
             directories: BTreeMap::new(),
             resolved: BTreeMap::new(),

@@ -1,7 +1,7 @@
 //! Computes the settings files that a start writes, from the approved changes and the current files.
 
 use crate::config::{FileEdit, Key, NotUnderstood, Stored, Write};
-use crate::evidence::hosts::{HostFacts, ManifestState, SettingChange, variables};
+use crate::evidence::hosts::{HostFacts, ManifestState, SettingChange};
 use crate::evidence::secret_values;
 use crate::machines::script::FileWrite;
 use crate::machines::ssh::probe::installation::Installation;
@@ -28,7 +28,7 @@ impl Inventory<'_> {
         facts: &HostFacts,
         changes: &[SettingChange],
     ) -> Result<Vec<FileWrite>, NotUnderstood> {
-        let secrets = target.entry.as_ref().map(variables).unwrap_or_default();
+        let secrets = self.wanted(target, Some(own), facts);
         let writes = changes.iter().map(|SettingChange { key, to, place, .. }| {
             let value = to
                 .as_ref()

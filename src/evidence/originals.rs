@@ -1,0 +1,245 @@
+//! The values that a host had before the topology file first named a setting. Deleting the line brings them back.
+//!
+//! The host has the authoritative copy, so that a revert works without a quorum. The cluster's record has a second one
+//! without secrets, for plans that do not read the hosts. As in `host.env`, an empty value means "not set".
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json;
+use crate::config::{Key, Values};
+use crate::evidence::secret_values::{self, OTHER, WITHHELD};
+
+/// The originals of one member, as they are stored on its host. They may be secret.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OriginalsFile(BTreeMap<Key, Override>);
+
+/// A setting that etcdplan has written.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Override {
+    original: String,
+    /// The value that etcdplan wrote. During a write, it has both the old and the new one.
+    written: BTreeSet<String>,
+}
+
+/// An original that a host has kept. A secret appears as `(secret)`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct HostOriginal {
+    pub value: String,
+    /// Whether someone else has written the setting since etcdplan did.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub is_overwritten: bool,
+}
+
+/// The settings of a member's host and their originals, without secrets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct HostSettings {
+    pub(crate) current: Values,
+    pub(crate) originals: BTreeMap<Key, HostOriginal>,
+}
+
+/// Which of a start's settings come from the topology file, and which go back to their originals.
+#[derive(Clone, Debug, Default)]
+pub struct ManagedSettings {
+    /// The settings that the file names, without the values of secrets.
+    pub(crate) named: Values,
+    /// The settings that the file has dropped.
+    pub(crate) dropped: BTreeSet<Key>,
+    /// The originals in the cluster's record.
+    pub(crate) recorded: Values,
+}
+
+/// The original of each setting that the file names for a start, without secrets.
+#[derive(Clone, Debug, Default)]
+pub struct StartOriginals(pub(crate) Values);
+
+impl OriginalsFile {
+    /// Parses the file. A damaged one has no originals, so the settings that it covered are left alone.
+    pub(crate) fn parse(bytes: &[u8]) -> Self {
+        serde_json::from_slice(bytes).unwrap_or_default()
+    }
+
+    /// The text of the file. Returns `None` if there is nothing to store.
+    pub(crate) fn text(&self) -> Option<String> {
+        (!self.0.is_empty()).then(|| json::write(self))
+    }
+
+    /// The originals that are yet to be restored. `running` has the settings of the process, if they are known.
+    pub(crate) fn pending(
+        &self,
+        current: &Values,
+        running: Option<&Values>,
+    ) -> BTreeMap<Key, HostOriginal> {
+        let mut pending = BTreeMap::new();
+        for (key, entry) in &self.0 {
+            let has_original = |values: &Values| has_value(values, key, &entry.original);
+            if has_original(current) && running.is_none_or(has_original) {
+                continue;
+            }
+
+            let value = secret_values::redacted(key, &entry.original, &Values::new());
+            let is_overwritten = !has_original(current) && !entry.is_in(key, current);
+            pending.insert(key.clone(), HostOriginal { value, is_overwritten });
+        }
+        pending
+    }
+
+    /// The originals, with their secrets.
+    pub(crate) fn values(&self) -> Values {
+        self.0.iter().map(|(key, entry)| (key.clone(), entry.original.clone())).collect()
+    }
+
+    /// The values that etcdplan wrote last.
+    pub(crate) fn written(&self) -> Values {
+        let written = self.0.iter().filter_map(|(key, entry)| Some((key, entry.written.first()?)));
+        written.map(|(key, value)| (key.clone(), value.clone())).collect()
+    }
+
+    /// Fills in the secrets that a start restores. A plan has only a placeholder for them.
+    pub(crate) fn reveal(&self, wanted: &mut Values, current: &Values) {
+        for (key, value) in wanted.iter_mut().filter(|(_, value)| *value == WITHHELD) {
+            let original = self.0.get(key).map(|entry| &entry.original);
+            *value = original.or(current.get(key)).cloned().unwrap_or_default();
+        }
+    }
+
+    /// The file as it must be on disk before a start replaces the `current` settings by the `next` ones.
+    pub(crate) fn before_write(
+        &self,
+        managed: &ManagedSettings,
+        StartOriginals(originals): &StartOriginals,
+        current: &Values,
+        next: &Values,
+    ) -> Self {
+        let mut file = self.clone();
+        file.0.retain(|key, entry| {
+            managed.dropped.contains(key)
+                || managed.recorded.contains_key(key)
+                || entry.is_in(key, current)
+        });
+
+        for (key, original) in originals {
+            let [old, new] = [current, next].map(|all| all.get(key).cloned().unwrap_or_default());
+            let original = match file.0.get(key) {
+                _ if managed.named.get(key) == Some(original) => new.clone(),
+                Some(kept) if is_placeholder(original) => kept.original.clone(),
+                None if is_placeholder(original) => old.clone(),
+                _ => original.clone(),
+            };
+
+            let mut written = BTreeSet::from([new]);
+            if old != original {
+                written.insert(old);
+            }
+            file.0.insert(key.clone(), Override { original, written });
+        }
+        file
+    }
+
+    /// The file once the `next` settings are written.
+    pub(crate) fn after_write(mut self, managed: &ManagedSettings, next: &Values) -> Self {
+        for (key, entry) in self.0.iter_mut().filter(|(key, _)| managed.named.contains_key(*key)) {
+            entry.written.retain(|value| has_value(next, key, value));
+        }
+        self
+    }
+
+    /// Drops the settings that etcdplan has never changed, such as those that `adopt` copied.
+    pub(crate) fn without_unchanged(mut self) -> Self {
+        self.0.retain(|key, Override { original, written }| {
+            written.iter().any(|value| !key.is_same(Some(value), Some(original)))
+        });
+        self
+    }
+
+    /// Drops what only a former member on this host was given. A new member treats those values as the host's own.
+    pub(crate) fn without_leftovers(mut self, managed: &ManagedSettings) -> Self {
+        self.0.retain(|key, _| managed.named.contains_key(key) || managed.dropped.contains(key));
+        self
+    }
+
+    /// Forgets the originals that a start has restored.
+    #[must_use]
+    pub fn without_restored(mut self, managed: &ManagedSettings) -> Self {
+        self.0.retain(|key, _| !managed.dropped.contains(key));
+        self
+    }
+}
+
+impl Override {
+    /// Whether these settings still have a value that etcdplan wrote.
+    fn is_in(&self, key: &Key, values: &Values) -> bool {
+        self.written.iter().any(|written| has_value(values, key, written))
+    }
+}
+
+impl HostSettings {
+    /// The value that comes back if the file drops a setting. Returns `None` if someone else has changed the setting.
+    ///
+    /// `recorded` is the original in the cluster's record, and `given` the last value there. Others can write that
+    /// record, so it never supplies a value that the host does not confirm.
+    pub(crate) fn value_to_restore<'a>(
+        &'a self,
+        key: &Key,
+        recorded: Option<&'a str>,
+        given: Option<&str>,
+    ) -> Option<&'a str> {
+        if let Some(original) = self.originals.get(key) {
+            return (!original.is_overwritten).then_some(&original.value);
+        }
+
+        // Releases before 0.6 kept no originals.
+        let Some(recorded) = recorded else { return Some("") };
+
+        let is_current = |value: &str| {
+            let is_secret = self.current.get(key).is_some_and(|current| is_placeholder(current));
+            has_value(&self.current, key, value) || (is_secret && is_placeholder(value))
+        };
+        let only_removes = recorded.is_empty() && given.is_none_or(is_current);
+        (is_current(recorded) || only_removes).then_some(recorded)
+    }
+
+    /// The value that a setting had before the file named it. `recorded` is the original in the cluster's record, and
+    /// `named` the file's value.
+    pub(crate) fn original(&self, key: &Key, recorded: Option<&String>, named: &str) -> String {
+        // While the file names a setting, an edit on the host is only drift.
+        if let Some(original) = self.originals.get(key)
+            && (!original.is_overwritten || recorded.is_some())
+        {
+            return original.value.clone();
+        }
+
+        // As above, the record supplies no value of its own.
+        let is_harmless =
+            |value: &&String| value.is_empty() || (*value == named && named != WITHHELD);
+        recorded.filter(is_harmless).or(self.current.get(key)).cloned().unwrap_or_default()
+    }
+
+    /// The originals that a start keeps.
+    pub fn originals_for(&self, managed: &ManagedSettings) -> StartOriginals {
+        let originals = managed.named.iter().map(|(key, named)| {
+            (key.clone(), self.original(key, managed.recorded.get(key), named))
+        });
+        StartOriginals(originals.collect())
+    }
+}
+
+/// Whether a value stands for a secret.
+pub(crate) fn is_placeholder(value: &str) -> bool {
+    value == WITHHELD || value == OTHER
+}
+
+fn has_value(values: &Values, key: &Key, value: &str) -> bool {
+    key.is_same(values.get(key).map(String::as_str), Some(value))
+}
+
+/// Shows only the names, because the values may be secret.
+impl fmt::Debug for OriginalsFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.keys()).finish()
+    }
+}

@@ -1,0 +1,260 @@
+//! What the cluster records about its members' settings, and the copy of that record which a plan is based on.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json;
+use crate::base::url::Url;
+use crate::cluster::member::MemberId;
+use crate::config::{Key, Values};
+use crate::evidence::databases::QUOTA;
+use crate::evidence::given_settings::{ChangedSetting, GivenSettings, may_be_removed, settings_of};
+use crate::evidence::originals::{ManagedSettings, is_placeholder};
+use crate::evidence::secret_values::WITHHELD;
+use crate::topology::MemberSpec;
+
+/// The value that each setting had before the file named it, by member id. An empty value means that it was not set.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct RecordedOriginals(pub BTreeMap<MemberId, Values>);
+
+/// The settings in the cluster's record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SettingsRecord {
+    pub given: GivenSettings,
+    pub originals: RecordedOriginals,
+}
+
+/// What the settings of the file are compared with.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct SettingsBase {
+    /// What each member was last given. A start reverts each of these settings that the file lacks.
+    pub(crate) given: GivenSettings,
+    /// The members whose hosts were found to have the file's settings, which the cluster has yet to record.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) found: BTreeSet<MemberId>,
+    /// The values that a revert restores. A setting without one is removed.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) originals: RecordedOriginals,
+    /// The members whose hosts have contradicted the recorded originals.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) corrected: BTreeSet<MemberId>,
+    /// The settings that the file has dropped, and that stay as they are. `apply` takes them out of the record.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) left_alone: BTreeMap<MemberId, BTreeMap<Key, WhyLeftAlone>>,
+    /// The quotas that a start in an outage keeps, although the file has dropped them.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) kept_quotas: BTreeMap<MemberId, String>,
+}
+
+/// Why deleting a line from the file does not change the setting.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum WhyLeftAlone {
+    /// The host had the same value before the file named it.
+    Original,
+    /// Someone else has changed it on the host.
+    Overwritten,
+}
+
+impl RecordedOriginals {
+    pub(crate) fn get(&self, id: MemberId, key: &Key) -> Option<&str> {
+        Some(self.0.get(&id)?.get(key)?)
+    }
+
+    pub(crate) fn insert(&mut self, id: MemberId, key: &Key, value: &str) {
+        self.0.entry(id).or_default().insert(key.clone(), value.to_owned());
+    }
+
+    pub(crate) fn remove(&mut self, id: MemberId, key: &Key) {
+        self.retain(|member, name| (member, name) != (id, key));
+    }
+
+    pub(crate) fn retain(&mut self, keeps: impl Fn(MemberId, &Key) -> bool) {
+        self.0.retain(|id, values| {
+            values.retain(|key, _| keeps(*id, key));
+            !values.is_empty()
+        });
+    }
+}
+
+impl SettingsRecord {
+    /// Records the originals of a start, which must not be in `given` yet. A setting that a release before 0.6 has
+    /// recorded gets none, because the host no longer has its own value.
+    pub(crate) fn add_originals(&mut self, id: MemberId, originals: &Values) {
+        for (key, value) in originals {
+            if !self.given.may_be_set(id, key) || self.originals.get(id, key).is_some() {
+                self.originals.insert(id, key, value);
+            }
+        }
+    }
+
+    /// Forgets the dropped settings that a member was seen to run without.
+    pub(crate) fn forget_reverted(&mut self, id: MemberId, dropped: &BTreeSet<Key>) {
+        forget_reverted(&mut self.given, &mut self.originals, id, dropped);
+    }
+
+    /// Takes in what a plan has learned from the hosts.
+    pub(crate) fn update_from(&mut self, base: &SettingsBase) {
+        for id in &base.found {
+            self.given.0.extend(base.given.0.get(id).map(|given| (*id, given.clone())));
+            self.originals.0.remove(id);
+        }
+
+        for id in base.found.union(&base.corrected) {
+            for (key, value) in base.originals.0.get(id).into_iter().flatten() {
+                self.originals.insert(*id, key, value);
+            }
+        }
+
+        for (id, settings) in &base.left_alone {
+            for key in settings.keys() {
+                self.given.remove(*id, key);
+                self.originals.remove(*id, key);
+            }
+        }
+    }
+}
+
+impl SettingsBase {
+    /// Whether the cluster's record must be updated, even if the plan has no steps.
+    pub(crate) fn has_updates(&self) -> bool {
+        !self.found.is_empty() || !self.corrected.is_empty() || !self.left_alone.is_empty()
+    }
+
+    /// The settings that a member was given, and that its entry no longer names.
+    pub(crate) fn dropped(&self, id: MemberId, entry: &MemberSpec) -> BTreeSet<Key> {
+        let is_dropped = |key: &&Key| {
+            let is_kept = key.as_str() == QUOTA && self.kept_quotas.contains_key(&id);
+            let needs_revert =
+                self.given.may_be_set(id, key) || self.originals.get(id, key).is_some();
+            !is_named(entry, key)
+                && !is_kept
+                && needs_revert
+                && (may_be_removed(key) || is_listener(key))
+        };
+        self.given
+            .0
+            .get(&id)
+            .into_iter()
+            .flat_map(BTreeMap::keys)
+            .filter(is_dropped)
+            .cloned()
+            .collect()
+    }
+
+    /// The dropped settings that get a value back, with that value.
+    pub(crate) fn restored(&self, id: MemberId, entry: &MemberSpec) -> Values {
+        let mut restored = Values::new();
+        for key in self.dropped(id, entry) {
+            if let Some(value) = self.originals.get(id, &key).filter(|value| !value.is_empty()) {
+                let value = if is_placeholder(value) { WITHHELD } else { value };
+                restored.insert(key, value.to_owned());
+            }
+        }
+        restored
+    }
+
+    /// The entry as if it named the values that come back.
+    pub(crate) fn with_originals<'e>(
+        &self,
+        id: MemberId,
+        entry: &'e MemberSpec,
+    ) -> Cow<'e, MemberSpec> {
+        let mut values = self.restored(id, entry);
+        values.extend(self.kept_quotas.get(&id).map(|quota| (Key::named(QUOTA), quota.clone())));
+
+        let mut entry = Cow::Borrowed(entry);
+        for (key, value) in values {
+            let host = &mut entry.to_mut().host;
+            let urls = || value.split(',').map(|url| Url::observed(url.trim())).collect();
+            if key == Key::LISTEN_PEER_URLS {
+                host.listen_peer_urls = urls();
+            } else if key == Key::LISTEN_CLIENT_URLS {
+                host.listen_client_urls = urls();
+            } else {
+                host.env.insert(key.to_string(), value);
+            }
+        }
+        entry
+    }
+
+    /// The entry with a value for each dropped setting: its original, or an empty one that removes it.
+    pub(crate) fn with_reverts(&self, id: MemberId, entry: &MemberSpec) -> MemberSpec {
+        let mut entry = self.with_originals(id, entry).into_owned();
+        self.given.add_removals(id, &mut entry);
+        entry
+    }
+
+    /// What must change for a member to match its entry. A member without an id is new.
+    pub(crate) fn changes(&self, id: Option<MemberId>, entry: &MemberSpec) -> Vec<ChangedSetting> {
+        match id {
+            Some(id) => self.given.changes(Some(id), &self.with_originals(id, entry)),
+            None => self.given.changes(None, entry),
+        }
+    }
+
+    /// The settings that a start of a member manages.
+    pub(crate) fn managed(&self, id: MemberId, entry: &MemberSpec) -> ManagedSettings {
+        let mut named = settings_of(entry);
+        named.extend(self.kept_quotas.get(&id).map(|quota| (Key::named(QUOTA), quota.clone())));
+        ManagedSettings { named, dropped: self.dropped(id, entry), recorded: self.originals_of(id) }
+    }
+
+    /// A member's recorded originals. A setting that an earlier release has recorded counts as not set.
+    pub(crate) fn originals_of(&self, id: MemberId) -> Values {
+        let mut originals = self.originals.0.get(&id).cloned().unwrap_or_default();
+        for key in self.given.0.get(&id).into_iter().flat_map(BTreeMap::keys) {
+            if self.given.may_be_set(id, key) {
+                originals.entry(key.clone()).or_default();
+            }
+        }
+        originals
+    }
+
+    /// Notes that a member was found to run with its entry.
+    pub(crate) fn mark_found(&mut self, id: MemberId, entry: &MemberSpec) {
+        let (dropped, entry) = (self.dropped(id, entry), self.with_reverts(id, entry));
+        self.given.confirm(id, &entry);
+        forget_reverted(&mut self.given, &mut self.originals, id, &dropped);
+        self.found.insert(id);
+    }
+
+    /// Stops managing a dropped setting, without a revert.
+    pub(crate) fn leave_alone(&mut self, id: MemberId, key: &Key, why: WhyLeftAlone) {
+        self.given.remove(id, key);
+        self.originals.remove(id, key);
+        self.left_alone.entry(id).or_default().insert(key.clone(), why);
+    }
+}
+
+/// A removal stays on record, because a host to which the member moves may still have the setting.
+fn forget_reverted(
+    given: &mut GivenSettings,
+    originals: &mut RecordedOriginals,
+    id: MemberId,
+    dropped: &BTreeSet<Key>,
+) {
+    for key in dropped {
+        originals.remove(id, key);
+        if given.may_be_set(id, key) {
+            given.remove(id, key);
+        }
+    }
+}
+
+/// Whether an entry gives a setting a value.
+pub(crate) fn is_named(entry: &MemberSpec, key: &Key) -> bool {
+    entry.host.env.contains_key(key.as_str())
+        || (is_listener(key) && entry.own_listeners().any(|(name, _)| name == key.as_str()))
+}
+
+/// Whether a setting is that of `listenPeerURLs` or `listenClientURLs`.
+pub(crate) fn is_listener(key: &Key) -> bool {
+    *key == Key::LISTEN_PEER_URLS || *key == Key::LISTEN_CLIENT_URLS
+}

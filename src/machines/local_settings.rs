@@ -1,0 +1,71 @@
+//! The settings of a member that is started directly, without a file of settings in between.
+
+use crate::config::{Key, Values};
+use crate::evidence::hosts::variables;
+use crate::evidence::originals::{HostSettings, OriginalsFile};
+use crate::evidence::secret_values;
+use crate::plan::job::Job;
+
+/// A member's current settings and their originals, with secrets.
+#[expect(missing_debug_implementations, reason = "the values may be secret")]
+pub struct LocalSettings {
+    pub(super) current: Values,
+    pub(super) file: OriginalsFile,
+}
+
+impl LocalSettings {
+    /// The settings of a member that has these variables.
+    pub fn new<'a>(
+        variables: impl Iterator<Item = (&'a str, String)>,
+        file: OriginalsFile,
+    ) -> Self {
+        let current = variables.map(|(name, value)| (Key::from_variable(name), value)).collect();
+        Self { current, file }
+    }
+
+    /// What a plan may know of these settings.
+    pub fn redacted(&self) -> HostSettings {
+        self.redacted_against(&Values::new())
+    }
+
+    /// The same, but a secret shows whether it equals that of the job.
+    pub(super) fn without_secrets(&self, job: &Job) -> HostSettings {
+        self.redacted_against(&job.entry.as_ref().map(variables).unwrap_or_default())
+    }
+
+    /// The file of originals before a start takes effect, and after that.
+    pub fn originals_around(&self, start: &Job) -> [OriginalsFile; 2] {
+        let settings = start.settings().into_iter();
+        let next = settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
+        let originals = self.without_secrets(start).originals_for(&start.managed);
+
+        let mut before = self.file.before_write(&start.managed, &originals, &self.current, &next);
+        if start.is_new() && !start.replaces_cluster() {
+            before = before.without_leftovers(&start.managed);
+        }
+        [before.clone(), before.after_write(&start.managed, &next)]
+    }
+
+    /// The job with the secrets that it restores.
+    pub(super) fn reveal(&self, start: &Job) -> Job {
+        let mut start = start.clone();
+        if let Some(entry) = &mut start.entry {
+            let mut restored = variables(entry);
+            restored.retain(|key, _| start.managed.dropped.contains(key));
+            self.file.reveal(&mut restored, &self.current);
+            entry
+                .host
+                .env
+                .extend(restored.into_iter().map(|(key, value)| (key.to_string(), value)));
+        }
+        start
+    }
+
+    fn redacted_against(&self, wanted: &Values) -> HostSettings {
+        let mut current = self.current.clone();
+        for (key, value) in &mut current {
+            *value = secret_values::redacted(key, value, wanted);
+        }
+        HostSettings { current, originals: self.file.pending(&self.current, None) }
+    }
+}

@@ -1,0 +1,67 @@
+//! Keeps the originals of a local member in `originals.json`, above the folders of its addresses.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use tempfile::NamedTempFile;
+
+use super::started::running_settings;
+use super::{ProcessDriver, folder_name};
+use crate::base::finding::Finding;
+use crate::evidence::originals::OriginalsFile;
+use crate::machines::local_settings::LocalSettings;
+use crate::plan::job::Job;
+
+const FILE_NAME: &str = "originals.json";
+
+impl ProcessDriver {
+    /// The settings of a job's member: those of its process, or else those of its last start.
+    pub(in crate::machines) fn settings(&self, job: &Job) -> LocalSettings {
+        let mut folders = self.former_folder(job).into_iter().chain([self.folder_of(job.name())]);
+        let bytes = folders.find_map(|folder| fs::read(folder.join(FILE_NAME)).ok());
+        let file = OriginalsFile::parse(&bytes.unwrap_or_default());
+
+        let data = self.host(job).data_dir.unwrap_or_default();
+        let current = running_settings(data.as_ref()).unwrap_or_else(|| file.written());
+        LocalSettings { current, file }
+    }
+
+    pub(super) fn store_originals(&self, job: &Job, file: &OriginalsFile) -> Result<(), Finding> {
+        let folder = self.folder_of(job.name());
+        let mut stored = store(&folder, file);
+        if let Some(former) = self.former_folder(job) {
+            stored = stored.and_then(|()| store(&former, &OriginalsFile::default()));
+        }
+        stored.map_err(|error| {
+            let path = folder.join(FILE_NAME);
+            Finding::error("E0003", format!("cannot write `{}`: {error}", path.display()))
+        })
+    }
+
+    fn folder_of(&self, member: &str) -> PathBuf {
+        self.root.join(folder_name(member))
+    }
+
+    /// The folder of a member that the job renames.
+    fn former_folder(&self, job: &Job) -> Option<PathBuf> {
+        let name = job.live.as_ref()?.name.as_ref()?;
+        (name != job.name()).then(|| self.folder_of(name))
+    }
+}
+
+/// Replaces the file durably. Only its owner can read it.
+fn store(folder: &Path, file: &OriginalsFile) -> io::Result<()> {
+    let (path, text) = (folder.join(FILE_NAME), file.text());
+    if fs::read_to_string(&path).ok() == text {
+        return Ok(());
+    }
+    let Some(text) = text else { return fs::remove_file(path) };
+
+    fs::create_dir_all(folder)?;
+    let mut new = NamedTempFile::new_in(folder)?;
+    new.write_all(text.as_bytes())?;
+    new.as_file().sync_all()?;
+    new.persist(path)?;
+    File::open(folder)?.sync_all()
+}

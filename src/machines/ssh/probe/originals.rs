@@ -1,0 +1,84 @@
+//! Reads the originals that a host keeps, and computes how a start changes them.
+
+use crate::config::{Stored, Values};
+use crate::evidence::hosts::{HostFacts, SettingChange, variables};
+use crate::evidence::originals::{OriginalsFile, StartOriginals};
+use crate::evidence::settings_record::is_listener;
+use crate::machines::script::OriginalsWrite;
+use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::inventory::Inventory;
+use crate::machines::ssh::probe::{Probed, Target};
+use crate::plan::job::Job;
+
+impl Inventory<'_> {
+    pub(super) fn originals_of(&self, facts: &HostFacts) -> OriginalsFile {
+        let bytes = file_name(facts).and_then(|name| self.originals.bytes(&name));
+        OriginalsFile::parse(&bytes.unwrap_or_default())
+    }
+
+    /// The variables that a target is to get, with their secrets. Those that its entry lacks have their originals.
+    pub(super) fn wanted(
+        &self,
+        target: &Target,
+        own: Option<&Installation>,
+        facts: &HostFacts,
+    ) -> Values {
+        let file = self.originals_of(facts);
+        let mut wanted = file.values();
+        wanted.extend(target.entry.iter().flat_map(variables));
+        file.reveal(&mut wanted, &stored_values(own));
+        wanted
+    }
+}
+
+impl Probed<'_> {
+    /// The originals that a start stores before and after it writes these changes. `None`: they stay as they are.
+    pub(in crate::machines::ssh) fn originals_around(
+        &self,
+        start: &Job,
+        originals: &StartOriginals,
+        changes: &[SettingChange],
+    ) -> Option<OriginalsWrite> {
+        let current = stored_values(self.found.installation.as_ref());
+        let mut next = current.clone();
+        next.extend(start.entry.iter().flat_map(variables));
+        for change in changes.iter().filter(|change| is_listener(&change.key)) {
+            next.insert(change.key.clone(), change.to.clone().unwrap_or_default());
+        }
+
+        let stored = self.inventory.originals_of(&self.facts);
+        let mut before =
+            stored.before_write(&start.managed, originals, &current, &next).without_unchanged();
+        if start.is_new() && !start.replaces_cluster() {
+            before = before.without_leftovers(&start.managed);
+        }
+        let after = before.clone().after_write(&start.managed, &next);
+
+        let name = file_name(&self.facts)?;
+        (before != stored || after != stored).then_some(OriginalsWrite { name, before, after })
+    }
+
+    /// The originals without those that a start has restored. `None`: it has restored none.
+    pub(in crate::machines::ssh) fn originals_after_revert(
+        &self,
+        start: &Job,
+    ) -> Option<OriginalsWrite> {
+        let before = self.inventory.originals_of(&self.facts);
+        let after = before.clone().without_restored(&start.managed);
+        let name = file_name(&self.facts)?;
+        (before != after).then_some(OriginalsWrite { name, before, after })
+    }
+}
+
+/// The stored settings with their secrets. A copy of a peer's manifest is not the host's own.
+pub(super) fn stored_values(own: Option<&Installation>) -> Values {
+    let stored = own.filter(|own| !own.is_absent()).and_then(Installation::settings);
+    stored.map(Stored::values).unwrap_or_default()
+}
+
+/// Settings belong to a unit, a manifest or a container, whichever member it runs, so the file is named after that.
+fn file_name(facts: &HostFacts) -> Option<String> {
+    let is_special = |letter: char| !letter.is_ascii_alphanumeric() && !".-@".contains(letter);
+    let name = facts.supervisor.name()?.trim_start_matches('/').replace(is_special, "_");
+    Some(format!("{name}.json"))
+}

@@ -1,0 +1,196 @@
+//! Which settings each step of a plan gives, restores and removes.
+
+use crate::base::url::Urls;
+use crate::cluster::member::MemberId;
+use crate::config::{Key, Values};
+use crate::evidence::databases::QUOTA;
+use crate::evidence::given_settings::{ChangedSetting, GivenSettings, settings_of};
+use crate::evidence::hosts::{Drift, HostFacts};
+use crate::evidence::originals::ManagedSettings;
+use crate::evidence::settings_record::{SettingsBase, SettingsRecord, is_listener, is_named};
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::topology::{MemberSpec, identity};
+
+impl Document {
+    /// `None`: the plan does not compare settings with the record.
+    pub(crate) const fn settings_base(&self) -> Option<&SettingsBase> {
+        self.requires.sync_settings.as_ref()
+    }
+
+    /// The recorded settings that a step changes.
+    pub(crate) fn changed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
+        match (self.settings_base(), self.topology.member(&step.action.member)) {
+            (Some(base), Some(entry)) if step.op().applies_settings() => {
+                base.changes(step.member_id, entry)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The same for people. etcd reports its quota, so that old value needs no record.
+    pub(crate) fn shown_settings(&self, step: &Step) -> Vec<ChangedSetting> {
+        let mut shown = self.changed_settings(step);
+
+        // If the host shows why the member restarts, drop the changes whose old value is unknown or is not the real one.
+        if self.drift_at(step).is_some() {
+            let running = self.facts_before(step).and_then(HostFacts::running);
+            shown.retain(|ChangedSetting { key, from, .. }| {
+                from.is_some()
+                    && running.is_none_or(|values| {
+                        key.is_same(values.get(key).map(String::as_str), from.as_deref())
+                    })
+            });
+        }
+
+        if let Some((quota, to)) = self.changed_quota(step, &self.base).zip(self.given_quota(step))
+        {
+            let (key, from) = (Key::named(QUOTA), Some(quota.from.0.to_string()));
+            shown.retain(|change| change.key != key);
+            shown
+                .insert(shown.partition_point(|it| it.key < key), ChangedSetting { key, from, to });
+        }
+        shown
+    }
+
+    /// How the host differs from the file before a restart. Returns `None` if it matches, or was not read.
+    pub(crate) fn drift_at(&self, step: &Step) -> Option<Drift> {
+        if !step.op().restarts() || !step.op().applies_settings() {
+            return None;
+        }
+
+        let facts = self.facts_before(step)?;
+        let drift = Drift::between(&self.entry_for(step)?, &self.closed_listeners(step), facts);
+        (!drift.from_file.is_empty()).then_some(drift)
+    }
+
+    fn facts_before(&self, step: &Step) -> Option<&HostFacts> {
+        self.sites()?.of_member(step.member_id?)?.facts().ok()
+    }
+
+    /// The entry of a step's member, with the originals that the step restores, and an empty value for each removal.
+    pub(crate) fn entry_for(&self, step: &Step) -> Option<MemberSpec> {
+        let mut entry = self.topology.member(&step.action.member)?.clone();
+        let Some(base) = self.settings_base().filter(|_| step.op().starts()) else {
+            return Some(entry);
+        };
+        let inherited = self.inherited_originals(step);
+        if let Some(id) = self.settings_owner(step).filter(|_| inherited.is_empty()) {
+            entry = base.with_originals(id, &entry).into_owned();
+        }
+
+        let mut given = base.given.clone();
+        // Another host may still have a setting that was removed from this one.
+        if self.arrives(step) {
+            given.forget_values();
+        }
+        for id in step.member_id.into_iter().chain(self.predecessor(step)) {
+            given.add_removals(id, &mut entry);
+        }
+        for peer in self.peers_to_copy(step) {
+            for removed in self.changed_settings(peer).into_iter().filter(|it| it.to.is_empty()) {
+                entry.host.env.entry(removed.key.to_string()).or_default();
+            }
+        }
+
+        entry.host.env.retain(|name, _| !inherited.contains_key(name.as_str()));
+        Some(entry)
+    }
+
+    /// The settings whose originals a step keeps or restores.
+    pub(crate) fn managed_settings(&self, step: &Step) -> ManagedSettings {
+        let entry = self.topology.member(&step.action.member);
+        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else {
+            return ManagedSettings::default();
+        };
+
+        let mut managed = match self.settings_base().zip(self.settings_owner(step)) {
+            Some((base, id)) => base.managed(id, entry),
+            None => ManagedSettings { named: settings_of(entry), ..ManagedSettings::default() },
+        };
+        managed.dropped.extend(self.inherited_originals(step).into_keys());
+        managed
+    }
+
+    /// The originals that a step gives back to its member.
+    pub(crate) fn restored_settings(&self, step: &Step) -> Values {
+        let entry = self.topology.member(&step.action.member);
+        match (self.settings_base(), self.settings_owner(step), entry) {
+            (Some(base), Some(id), Some(entry)) if step.op().applies_settings() => {
+                base.restored(id, entry)
+            }
+            _ => Values::new(),
+        }
+    }
+
+    /// The originals that a member takes from another host. They may have that host's name or address, so they go
+    /// through `inheritance.rs`, and not through the entry.
+    fn inherited_originals(&self, step: &Step) -> Values {
+        let Some(entry) = self.topology.member(&step.action.member) else { return Values::new() };
+        let probes_hosts = self.topology.driver.capabilities().probes_hosts;
+        if !probes_hosts
+            || self.is_recovery()
+            || !self.arrives(step)
+            || self.predecessor(step).is_some()
+        {
+            return Values::new();
+        }
+
+        let mut originals = self.restored_settings(step);
+        originals.extend(self.peers_to_copy(step).flat_map(|peer| self.restored_settings(peer)));
+        originals.retain(|key, _| !is_named(entry, key) && !is_listener(key));
+        originals
+    }
+
+    /// The restarts of the peers from which a new member may copy its settings, before they get the file's.
+    fn peers_to_copy(&self, step: &Step) -> impl Iterator<Item = &Step> {
+        let copies = self.topology.driver.capabilities().probes_hosts
+            && self.is_first_start_of_learner(step);
+        self.steps.iter().filter(move |peer| copies && peer.op().restarts())
+    }
+
+    /// The member under whose id the record has the settings that a step finds on its host.
+    pub(crate) fn settings_owner(&self, step: &Step) -> Option<MemberId> {
+        self.predecessor(step).or(step.member_id)
+    }
+
+    /// The listeners that the steps change, with their new values.
+    pub(crate) fn new_listeners(&self) -> GivenSettings {
+        let mut all = GivenSettings::default();
+        for step in &self.steps {
+            for ChangedSetting { key, to, .. } in self.changed_settings(step) {
+                if let Some(id) = step.member_id.filter(|_| identity(key.as_str()).is_some()) {
+                    all.0.entry(id).or_default().insert(key, Some(to));
+                }
+            }
+        }
+        all
+    }
+
+    /// The listeners that a step closes.
+    pub(crate) fn closed_listeners(&self, step: &Step) -> Urls {
+        let base = self.settings_base().filter(|_| step.op().applies_settings());
+        let own = base.zip(self.topology.member(&step.action.member));
+        let closed = own.zip(self.settings_owner(step));
+        closed
+            .map(|((base, entry), id)| {
+                base.given.closed_listeners(id, &base.with_originals(id, entry))
+            })
+            .unwrap_or_default()
+    }
+
+    /// The member that a step's member replaces on the same host, where it finds that member's settings.
+    fn predecessor(&self, step: &Step) -> Option<MemberId> {
+        let mut replaced = self.changes.iter().filter(|change| change.kind.removes());
+        let change = replaced.find(|change| change.entry.as_ref() == Some(&step.action.member))?;
+        let (new, old) = (self.wanted(change)?, self.live(change)?);
+        new.peer_urls.shares_host(&old.peer_urls).then_some(old.id)
+    }
+
+    /// Adds to a record what the plan has learned from the hosts.
+    pub(crate) fn update_record(&self, record: &mut SettingsRecord) {
+        if let Some(base) = self.settings_base() {
+            record.update_from(base);
+        }
+    }
+}

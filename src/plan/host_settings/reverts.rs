@@ -1,0 +1,279 @@
+//! Decides what becomes of each setting that the file has dropped: it gets its original back, is removed, or stays.
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::{Flag, Hint, Verb};
+use crate::base::url::Url;
+use crate::cluster::member::MemberId;
+use crate::config::{Key, Values};
+use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::hosts::{Sites, covers};
+use crate::evidence::originals::{HostSettings, is_placeholder};
+use crate::evidence::recording::Recording;
+use crate::evidence::secret_values::OTHER;
+use crate::evidence::settings_record::{SettingsBase, WhyLeftAlone, is_listener, is_named};
+use crate::plan::Step;
+use crate::plan::diff::pair::fits;
+use crate::plan::document::Document;
+use crate::plan::draft::Draft;
+use crate::plan::host_settings::names_a_file;
+use crate::plan::request::Request;
+use crate::topology::{MemberSpec, SettingsPolicy, Topology};
+
+/// Whether the file's driver keeps the values that it overrides.
+pub(crate) fn keeps_originals(topology: &Topology) -> bool {
+    let driver = topology.driver.capabilities();
+    driver.runs_locally || (driver.probes_hosts && topology.host.settings == SettingsPolicy::Write)
+}
+
+/// Decides the reverts of the live members. Hosts correct the record only if the plan is made from them.
+pub(super) fn decide(
+    base: &mut SettingsBase,
+    topology: &Topology,
+    seen: &Recording,
+    request: &Request,
+) {
+    if !keeps_originals(topology) {
+        base.originals.0.clear();
+        return;
+    }
+
+    let reads_hosts = request.refreshes || request.change().is_some_and(|it| it.sync_settings);
+    let sites = seen.evidence.hosts.as_ref().filter(|_| reads_hosts);
+    for entry in &topology.members {
+        for member in seen.live.members.iter().filter(|member| fits(entry, member)) {
+            let probed = sites.and_then(|sites| probed_settings(sites, member.id));
+            let host = probed.as_ref().or(seen.evidence.local_settings.get(&member.id));
+            MemberReverts { id: member.id, entry, request }.decide(base, host);
+        }
+    }
+}
+
+/// Decides the reverts of a recovery. Only the hosts know them, because the record is in the cluster that is down.
+pub(in crate::plan) fn decide_in_outage(draft: &mut Draft, seen: &Recording, request: &Request) {
+    if !draft.is_recovery() || !request.syncs_settings || !keeps_originals(&draft.topology) {
+        return;
+    }
+
+    let remains = &seen.evidence.remains;
+    let mut base = draft.settings_base().cloned().unwrap_or_default();
+    let mut kept = Vec::new();
+    for step in draft.steps.iter().filter(|step| step.op().applies_settings()) {
+        let name = &step.action.member;
+        let (Some(id), Some(entry), Some(host)) = (
+            draft.settings_owner(step),
+            draft.topology.member(name),
+            remains.hosts.settings.get(name),
+        ) else {
+            continue;
+        };
+        MemberReverts { id, entry, request }.decide(&mut base, Some(host));
+
+        // The checkout may only be stale, and a quota that is too small would stop all writes.
+        let quota = &Key::named(QUOTA);
+        if base.dropped(id, entry).contains(quota)
+            && let Some(current) = host.current.get(quota)
+            && let Some(original) = quota_setting(base.restored(id, entry).get(quota))
+            && quota_setting(Some(current)).is_none_or(|current| original < current)
+        {
+            let own =
+                draft.size_at(step, remains.survey.live.as_ref().unwrap_or(&seen.live), remains);
+            let mut all = remains.databases.values().filter_map(|it| it.db_size).chain(own);
+            if own.is_none() || all.any(|size| size >= original) {
+                base.kept_quotas.insert(id, current.clone());
+                kept.push(format!(
+                    "{name} keeps `{QUOTA}={current}`, and would go back to {original}"
+                ));
+            }
+        }
+    }
+
+    if base != SettingsBase::default() {
+        draft.requires.sync_settings = Some(base);
+    }
+    if !kept.is_empty() {
+        let message =
+            "the file no longer sets the quota, but the database may not fit the original one";
+        draft.add([Finding::warning("W0308", message)
+            .details(kept)
+            .help("check that your copy of the file is up to date")]);
+    }
+}
+
+/// Adds the originals of a member whose host already has the file's settings.
+pub(super) fn add_found_originals(
+    base: &mut SettingsBase,
+    id: MemberId,
+    entry: &MemberSpec,
+    topology: &Topology,
+    seen: &Recording,
+) {
+    let host = seen.evidence.hosts.as_ref().and_then(|sites| probed_settings(sites, id));
+    let Some(host) = host.filter(|_| keeps_originals(topology)) else { return };
+
+    let managed = base.managed(id, entry);
+    for (key, named) in &managed.named {
+        if !managed.recorded.contains_key(key) {
+            let kept = host.originals.get(key).filter(|original| !original.is_overwritten);
+            base.originals.insert(id, key, kept.map_or(named, |original| &original.value));
+        }
+    }
+}
+
+fn probed_settings(sites: &Sites, id: MemberId) -> Option<HostSettings> {
+    sites.of_member(id)?.facts().ok()?.host_settings()
+}
+
+/// One member whose reverts are decided.
+struct MemberReverts<'a> {
+    id: MemberId,
+    entry: &'a MemberSpec,
+    request: &'a Request,
+}
+
+impl MemberReverts<'_> {
+    fn decide(&self, base: &mut SettingsBase, host: Option<&HostSettings>) {
+        if let Some(host) = host {
+            self.add_unrecorded(base, host);
+        }
+
+        let id = self.id;
+        for key in &base.dropped(id, self.entry) {
+            let (original, given) = (base.originals.get(id, key), base.given.get(id, key));
+            let is_overwritten =
+                host.is_some_and(|host| host.value_to_restore(key, original, given).is_none());
+
+            if !self.may_restore(key, original.unwrap_or_default()) {
+                base.originals.remove(id, key);
+            } else if original.is_some() && given.is_some() && key.is_same(original, given) {
+                base.leave_alone(id, key, WhyLeftAlone::Original);
+            } else if is_overwritten {
+                base.leave_alone(id, key, WhyLeftAlone::Overwritten);
+                base.corrected.insert(id);
+            } else if original == Some(OTHER) {
+                // Both secrets would appear as the same placeholder.
+                base.given.insert(id, key, None);
+            }
+        }
+    }
+
+    /// Corrects the record by the host's originals. It misses the starts that had no quorum, and is lost in a restore.
+    fn add_unrecorded(&self, base: &mut SettingsBase, host: &HostSettings) {
+        let id = self.id;
+        for (key, original) in host.originals.iter().filter(|(_, it)| !it.is_overwritten) {
+            let (original, is_dropped) = (original.value.as_str(), !is_named(self.entry, key));
+            if is_dropped && !self.may_restore(key, original) {
+                continue;
+            }
+
+            let looks_reverted = !base.given.contains(id, key)
+                || base.given.get(id, key).is_some_and(|it| key.is_same(Some(it), Some(original)));
+            if is_dropped && looks_reverted {
+                let current = host.current.get(key).map_or("", String::as_str);
+                let is_known =
+                    !is_placeholder(current) && !key.is_same(Some(current), Some(original));
+                base.given.insert(id, key, is_known.then_some(current));
+            } else if !base.given.contains(id, key)
+                || key.is_same(base.originals.get(id, key), Some(original))
+            {
+                continue;
+            }
+            base.originals.insert(id, key, original);
+            base.corrected.insert(id);
+        }
+    }
+
+    /// Listeners come back only if the file omits their field, and they still serve the member's URLs. Otherwise the
+    /// URLs that the file has dropped are closed.
+    fn may_restore(&self, key: &Key, original: &str) -> bool {
+        if !is_listener(key) {
+            return true;
+        }
+        if self.request.listed_listeners.contains(&(self.entry.name.clone(), key.to_string())) {
+            return false;
+        }
+
+        let host = &self.entry.host;
+        let needed = if *key == Key::LISTEN_PEER_URLS {
+            &host.listen_peer_urls
+        } else {
+            &host.listen_client_urls
+        };
+        needed.iter().all(|needed| {
+            original.split(',').map(|url| Url::observed(url.trim())).any(|url| {
+                // A wildcard stands for the unknown address of a host name.
+                covers(&url, needed) || (covers(needed, &url) && !url.is_localhost())
+            })
+        })
+    }
+}
+
+/// Refuses the reverts of a plan from the record, or of a saved plan, that the hosts contradict.
+pub(in crate::plan) fn check_hosts(plan: &Document, sites: &Sites) -> Option<Finding> {
+    let base = plan.settings_base().filter(|_| keeps_originals(&plan.topology))?;
+    let mut differences = Vec::new();
+    for step in plan.steps.iter().filter(|step| step.op().applies_settings()) {
+        let name = &step.action.member;
+        let Some((id, entry)) = plan.settings_owner(step).zip(plan.topology.member(name)) else {
+            continue;
+        };
+        let Some(host) = probed_settings(sites, id) else { continue };
+
+        for key in &base.dropped(id, entry) {
+            let planned = base.originals.get(id, key);
+            match host.value_to_restore(key, planned, base.given.get(id, key)) {
+                _ if is_listener(key) && planned.is_none() => {}
+                Some(original) if key.is_same(Some(original), planned) => {}
+                Some(_) => differences
+                    .push(format!("{name}: the host has a different original of `{key}`")),
+                None => differences.push(format!("{name}: `{key}` was changed on the host")),
+            }
+        }
+    }
+    if differences.is_empty() {
+        return None;
+    }
+
+    let message = "this plan reverts settings that differ between the hosts and the record";
+    let refusal = Finding::refusal(code::STALE_PLAN, message).details(differences);
+    Some(if plan.is_recovery() { refusal.help("plan again") } else { refusal.help(refresh_hint()) })
+}
+
+/// The way on if the hosts contradict the recorded originals.
+pub(crate) fn refresh_hint() -> Hint {
+    Hint::when("to plan from the hosts, and correct the record")
+        .run(Verb::Apply.with([Flag::Refresh]))
+        .unchecked()
+}
+
+/// Adds to a refusal how to avoid the originals that may have caused it.
+pub(in crate::plan) fn with_alternative(finding: Finding, restored: &Values) -> Finding {
+    let names: Vec<_> = restored.keys().map(Key::as_str).collect();
+    if names.is_empty() || finding.severity == Severity::Warning {
+        return finding;
+    }
+    finding
+        .detail(format!("this plan restores the host's original `{}`", names.join("`, `")))
+        .help("if an original is the cause, give that setting an explicit value in the file, or `\"\"` to remove it")
+}
+
+/// Warns of the TLS settings that come back. They may name a retired CA, or allow what has been forbidden since.
+pub(in crate::plan) fn tls_warning(plan: &Document) -> Option<Finding> {
+    let words = ["TLS", "CIPHER", "CERT_AUTH", "CERT_ALLOWED", "SAN_VERIFICATION"];
+    let is_tls =
+        |key: &Key| names_a_file(key) || words.iter().any(|word| key.as_str().contains(word));
+    let lines_of = |step: &Step| {
+        let restored = plan.restored_settings(step).into_iter().filter(|(key, _)| is_tls(key));
+        restored.map(|(key, value)| format!("`{key}={value}`"))
+    };
+
+    let lines: BTreeSet<_> = plan.steps.iter().flat_map(lines_of).collect();
+    (!lines.is_empty()).then(|| {
+        Finding::warning("W0307", "this plan restores TLS settings from before the file named them")
+            .details(lines)
+            .help(
+                "if one is outdated, give it an explicit value in the file, or `\"\"` to remove it",
+            )
+    })
+}
