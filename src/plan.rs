@@ -50,6 +50,7 @@ pub(crate) mod start_obstacles;
 pub(crate) mod summary;
 pub(crate) mod upgrade;
 mod warnings;
+pub(crate) mod way_back;
 pub(crate) mod wipe_or_keep_data;
 
 use std::borrow::Cow;

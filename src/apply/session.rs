@@ -119,6 +119,7 @@ pub async fn run_session<B: Backend>(
     session.chores.changed.canaries = shown.canaries().into_iter().cloned().collect();
     let result = Box::pin(session.run(options)).await;
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
+    aftermath.reach = session.change_reach(result.is_ok() || aftermath.standing.is_some());
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.chores.api_servers.left_to_do());
     let mut found = session

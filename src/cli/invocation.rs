@@ -106,6 +106,12 @@ impl Invocation {
         shell_words::join(words)
     }
 
+    /// A plain `apply` of a file, which reaches the cluster as this invocation does.
+    pub(super) fn apply_of(&self, file: &str) -> String {
+        let start = ["etcdplan", "apply", "-f", file].map(str::to_owned);
+        shell_words::join(start.into_iter().chain(self.connection_flags()))
+    }
+
     /// The flags of this invocation that say how to reach the cluster. None of them confirms anything.
     pub(super) fn connection_flags(&self) -> Vec<String> {
         self.given("apply", |id| ["endpoints", "cacert", "cert", "key", "user"].contains(&id))

@@ -8,6 +8,8 @@ use crate::cluster::member::Health;
 use crate::cluster::model::is_same_process;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::quorum::Standing;
+use crate::plan::purpose::Purpose;
+use crate::plan::way_back::ChangeReach;
 
 /// The cluster after a run that has acted.
 #[derive(Debug, Default)]
@@ -16,6 +18,8 @@ pub struct Aftermath {
     pub standing: Option<Standing>,
     /// The members that went down although no step stops them, or that ssh hides, and what the API servers need.
     pub warnings: Vec<Finding>,
+    /// Which members have the change. Absent for other kinds of plan, such as a recovery.
+    pub(crate) reach: Option<ChangeReach>,
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
@@ -25,7 +29,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             return Aftermath::default();
         }
         if !has_stopped_early {
-            return Aftermath { standing: None, warnings: Vec::from_iter(self.who_went_down()) };
+            return Aftermath {
+                standing: None,
+                warnings: Vec::from_iter(self.who_went_down()),
+                reach: None,
+            };
         }
         self.limits.interrupts.mark_unchanged();
         let look = tokio::select! {
@@ -41,10 +49,50 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Err(why) => {
                 let hidden = why.into_iter().find(|why| why.code == code::NO_TUNNEL);
                 let warning = hidden.map(Finding::into_warning);
-                return Aftermath { standing: None, warnings: Vec::from_iter(warning) };
+                return Aftermath {
+                    standing: None,
+                    warnings: Vec::from_iter(warning),
+                    reach: None,
+                };
             }
         };
-        Aftermath { standing: Some(standing), warnings: Vec::from_iter(self.who_went_down()) }
+        Aftermath {
+            standing: Some(standing),
+            warnings: Vec::from_iter(self.who_went_down()),
+            reach: None,
+        }
+    }
+
+    /// Sorts the members by whether they have the change. `is_current` says whether they were just observed.
+    pub(super) fn change_reach(&self, is_current: bool) -> Option<ChangeReach> {
+        if self.plan.purpose() != Purpose::Change || self.plan.steps.is_empty() {
+            return None;
+        }
+
+        let seen = &self.progress.seen;
+        let has_removed_member =
+            self.plan.base.members.iter().any(|old| seen.member(old.id).is_none());
+        let mut reach = ChangeReach { has_removed_member, ..ChangeReach::default() };
+        for member in &seen.members {
+            let name = self.plan.name(member);
+            let before = self.plan.base.member(member.id);
+            let is_inherited =
+                self.record.earlier_change.iter().any(|it| it.unfinished_start(member).is_some());
+            let is_begun = self.record.started.contains(&member.id);
+            let has_old_process = is_current
+                && member.health.may_run()
+                && before.is_some_and(|it| it.started_at.is_some() && is_same_process(it, member));
+
+            if is_inherited || before.is_none() || (is_begun && !has_old_process) {
+                reach.down.extend((!member.health.may_run()).then(|| name.clone()));
+                reach.changed.insert(name);
+            } else if is_begun {
+                reach.begun.insert(name);
+            } else {
+                reach.unchanged.insert(name);
+            }
+        }
+        Some(reach)
     }
 
     fn who_went_down(&self) -> Option<Finding> {

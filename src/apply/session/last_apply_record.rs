@@ -34,7 +34,7 @@ pub(super) struct RecordState {
     /// The unfinished change of members that an outage interrupted, if this run only brings the quorum back.
     suspended: Option<Intent>,
     /// The last change before this run.
-    earlier_change: Option<LastChange>,
+    pub earlier_change: Option<LastChange>,
     /// The members that this run has begun to start, and those of them that the record has.
     pub started: BTreeSet<MemberId>,
     stored_started: BTreeSet<MemberId>,

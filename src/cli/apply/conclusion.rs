@@ -1,7 +1,9 @@
 //! What `apply` prints at its end.
 
 use crate::apply::ending::{Ending, Outcome, Shortfall};
+use crate::apply::session::aftermath::Aftermath;
 use crate::base::finding::{Finding, code};
+use crate::base::help::Flag;
 use crate::cli::args::Apply;
 use crate::cli::console::Console;
 use crate::cli::progress::{ProgressView, in_words};
@@ -11,6 +13,7 @@ use crate::machines::Machines;
 use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::purpose::Purpose;
+use crate::plan::way_back::WayBack;
 use crate::plan::{Performer, Step, Summary};
 
 pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
@@ -39,6 +42,9 @@ pub(super) fn conclude(
             console.report(&ending.aftermath.warnings);
             if ending.has_acted {
                 say_how_to_continue(plan, progress, ending.aftermath.standing, args, console);
+                if !ending.is_ended_by(code::STOPPED_AS_ASKED) {
+                    say_how_to_back_out(plan, &ending.aftermath, console);
+                }
             } else {
                 console.note("Nothing was changed.");
             }
@@ -141,6 +147,32 @@ fn say_how_to_continue(
             let recover = recover(&[]);
             format!("If etcd finds its database damaged, move `member/snap/db` to another directory. This command then uses the WAL or another member, or asks for a backup: `{recover}`")
         });
+    }
+}
+
+/// Prints which members have the change, and what undoes it.
+fn say_how_to_back_out(plan: &Document, aftermath: &Aftermath, console: Console) {
+    let Some(reach) = &aftermath.reach else { return };
+    let groups = [
+        ("Changed", &reach.changed),
+        ("Not restarted, but the host may have the change", &reach.begun),
+        ("Not changed", &reach.unchanged),
+    ];
+    let sentences =
+        groups.into_iter().filter(|(_, names)| !names.is_empty()).map(|(title, names)| {
+            format!("{title}: {}.", names.iter().map(|name| &**name).collect::<Vec<_>>().join(", "))
+        });
+    console.note(sentences.collect::<Vec<_>>().join(" "));
+
+    let has_quorum = aftermath.standing.map_or(reach.unchanged.len() > 1, Standing::has_quorum);
+    match plan.way_back(reach, has_quorum) {
+        WayBack::Closed(why) => console.note(format!("You cannot back out: {why}.")),
+        WayBack::Apply { first, mut flags } => {
+            flags.extend((plan.limits.allow_outage && has_quorum).then_some(Flag::AllowOutage));
+            let mut words = vec![console.invocation.apply_of(&plan.source.file)];
+            words.extend(flags.iter().map(Flag::to_string));
+            console.note(format!("To back out, {first}, then run: `{}`", words.join(" ")));
+        }
     }
 }
 

@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, code};
 use crate::base::help::{Check, Command, Flag, Hint, Members, Verb};
+use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::diagnosis::unfinished::traces::{End, Run, Traces};
 use crate::evidence::hosts::Site;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::plan::advice::Advisor;
+use crate::plan::host_settings::reverts::keeps_originals;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::Request;
+use crate::plan::way_back::{DATA_MAY_HAVE_MOVED, MEMBER_IS_REMOVED, NAME_OLD_VALUES};
 use crate::topology::{MemberSpec, Topology};
 
 impl Traces<'_> {
@@ -133,22 +136,9 @@ impl Traces<'_> {
             it.name.is_some() && self.base().is_none_or(|base| base.member(it.id).is_some())
         });
         let mut stopped: BTreeSet<_> = old.map(|it| self.name(it)).filter(is_stopped).collect();
-        // Without a record of the settings, only the flag undoes those of a restart.
-        let has_settings = self
-            .file
-            .into_iter()
-            .chain(self.run.as_ref().map(|run| &run.plan.topology))
-            .flat_map(|it| &it.members)
-            .any(|it| !it.host.env.is_empty());
-        if restarts
-            && has_settings
-            && self.intent.as_ref().is_none_or(|it| it.with_new_settings.is_empty())
-        {
-            let begun = self
-                .actions()
-                .into_iter()
-                .filter(|it| it.op().applies_settings() && it.op().restarts());
-            stopped.extend(begun.map(|it| it.member.clone()));
+        if restarts && self.intent.as_ref().is_none_or(|it| it.with_new_settings.is_empty()) {
+            // Without a record of the settings, only the flag undoes those of a restart.
+            stopped.extend(self.restarted());
         }
         let restart = (!stopped.is_empty()).then(|| Flag::Restart(Members::named(stopped)));
         let parks = self.run.iter().any(|run| run.plan.paused_api_servers().next().is_some());
@@ -157,6 +147,46 @@ impl Traces<'_> {
                 .into_iter()
                 .chain((parks || !self.parked().is_empty()).then_some(Flag::Refresh)),
         )
+    }
+
+    /// The members that the apply may have restarted with other settings.
+    fn restarted(&self) -> BTreeSet<Name> {
+        let restarts = self
+            .actions()
+            .into_iter()
+            .filter(|it| it.op().applies_settings() && it.op().restarts());
+        let mut names: BTreeSet<_> = restarts.map(|it| it.member.clone()).collect();
+        if let Some(intent) = &self.intent {
+            for untouched in intent
+                .base
+                .members
+                .iter()
+                .filter(|it| it.started_at.is_some() && !intent.has_restarted(it.id))
+            {
+                names.remove(&self.name(untouched));
+            }
+        }
+        names
+    }
+
+    /// The edit that undoes the apply. A deleted line restores a setting only with a record and its originals.
+    fn undoing_edit(&self) -> String {
+        let mut files =
+            self.file.into_iter().chain(self.run.as_ref().map(|run| &run.plan.topology));
+        let is_recorded = self
+            .intent
+            .iter()
+            .any(|it| !it.with_new_settings.is_empty() || !it.settings.0.is_empty())
+            || self.run.iter().any(|run| run.plan.settings_base().is_some());
+        let is_restored = files.all(|file| {
+            (is_recorded && keeps_originals(file))
+                || file.members.iter().all(|it| it.host.env.is_empty())
+        });
+
+        if is_restored || self.restarted().is_empty() {
+            return "undo any edit of the file".to_owned();
+        }
+        format!("undo any edit of `members`, {NAME_OLD_VALUES}")
     }
 
     fn undo_restore(&self) -> Result<Vec<Hint>, &'static str> {
@@ -217,8 +247,9 @@ impl Traces<'_> {
     }
 
     fn undo_change(&self) -> Result<Vec<Hint>, &'static str> {
+        let edit = self.undoing_edit();
         let undo = Hint::alternative("to back out, which loses no data")
-            .say("undo any edit of the file, and apply it");
+            .say(format!("{edit}, and apply it"));
         if self.is_restart_outage() {
             return Ok(vec![undo.run(Verb::Apply.with([Flag::RESTART_ALL]))]);
         }
@@ -228,11 +259,9 @@ impl Traces<'_> {
         if self.actions().iter().all(|it| it.op().is_upkeep()) {
             return Ok(Vec::new());
         } else if base.members.iter().any(|old| live.member(old.id).is_none()) {
-            return Err("a member was already removed, and can only join again as a new one");
+            return Err(MEMBER_IS_REMOVED);
         } else if self.actions().iter().any(|it| matches!(it.op(), Op::MoveData { .. })) {
-            return Err(
-                "the data may already be on the new host, so finish the move and then move it back",
-            );
+            return Err(DATA_MAY_HAVE_MOVED);
         }
         let members = base.members.iter().map(|old| {
             let (name, peer_urls, client_urls) =
@@ -251,7 +280,7 @@ impl Traces<'_> {
         topology.cluster.version = old.filter(|_| is_upgraded || file.cluster.version.is_some());
         let undo = match old.filter(|_| is_upgraded) {
             Some(old) => undo.say(format!(
-                "undo any edit of the file, set `cluster.version` to `{old}`, and apply it"
+                "{edit}, set `cluster.version` to `{old}`, make sure that etcd {old} is installed, and apply it"
             )),
             None => undo,
         };

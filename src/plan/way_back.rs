@@ -1,0 +1,179 @@
+//! How to back out of a change that has stopped partway. A revert of the file is advised only where it is enough.
+
+use std::collections::BTreeSet;
+
+use crate::base::help::{Flag, Members};
+use crate::base::version::Version;
+use crate::cluster::member::Name;
+use crate::cluster::op::Op;
+use crate::config::Key;
+use crate::evidence::given_settings::settings_of;
+use crate::evidence::secret_values::WITHHELD;
+use crate::plan::Step;
+use crate::plan::document::Document;
+use crate::plan::host_settings::reverts::keeps_originals;
+use crate::topology::Hook;
+
+/// The edit that undoes new settings if nothing has kept their originals.
+pub(crate) const NAME_OLD_VALUES: &str =
+    "put the previous settings into the file, with an empty value for each that was not set";
+
+/// How far a change has reached.
+#[derive(Debug, Default)]
+pub(crate) struct ChangeReach {
+    /// The members that were started with the change, by this run or an earlier one.
+    pub changed: BTreeSet<Name>,
+    /// The members that still run their old process, although work on their hosts has begun.
+    pub begun: BTreeSet<Name>,
+    /// The other members.
+    pub unchanged: BTreeSet<Name>,
+    /// The changed members that are down.
+    pub down: BTreeSet<Name>,
+    pub has_removed_member: bool,
+}
+
+/// What undoes a change.
+#[derive(Debug)]
+pub(crate) enum WayBack {
+    /// Do this, then apply the file with these flags.
+    Apply { first: String, flags: Vec<Flag> },
+    /// No apply undoes it, for this reason.
+    Closed(&'static str),
+}
+
+pub(crate) const MEMBER_IS_REMOVED: &str =
+    "a member was already removed, and can only join again as a new one";
+pub(crate) const DATA_MAY_HAVE_MOVED: &str =
+    "the data may already be on the new host, so finish the move and then move it back";
+
+impl Document {
+    /// The way back from a run of this plan.
+    pub(crate) fn way_back(&self, reach: &ChangeReach, has_quorum: bool) -> WayBack {
+        if reach.has_removed_member {
+            return WayBack::Closed(MEMBER_IS_REMOVED);
+        }
+        if self.has_step(|op| matches!(op, Op::MoveData { .. })) {
+            return WayBack::Closed(DATA_MAY_HAVE_MOVED);
+        }
+
+        // A member that has only just joined is removed again, so it needs no restart.
+        let old_members: BTreeSet<_> = self
+            .base
+            .members
+            .iter()
+            .filter(|it| it.name.is_some())
+            .map(|it| self.name(it))
+            .collect();
+        let touched = &(&reach.changed | &reach.begun) & &old_members;
+        let (mut tasks, mut flags, mut restart) =
+            (Vec::new(), Vec::new(), &reach.down & &old_members);
+
+        match self.settings_undo() {
+            SettingsUndo::Revert => tasks.push("revert the file".to_owned()),
+            SettingsUndo::NameOldValues => {
+                tasks.extend(
+                    self.changes_entries().then(|| "undo the edit of `members`".to_owned()),
+                );
+                tasks.push(NAME_OLD_VALUES.to_owned());
+                restart.clone_from(&touched);
+            }
+            SettingsUndo::Nothing => {
+                tasks.extend(self.changes_entries().then(|| "revert the file".to_owned()))
+            }
+        }
+
+        if let Some((old, new)) = self.version_change() {
+            let is_cluster_upgraded =
+                old.minor < new.minor && reach.unchanged.is_empty() && reach.begun.is_empty();
+            if is_cluster_upgraded && reach.down.is_empty() {
+                if old.minor < 5 {
+                    return WayBack::Closed(
+                        "etcd cannot downgrade to 3.4, so restore a backup from before the upgrade",
+                    );
+                }
+                flags.push(Flag::Downgrade);
+            }
+            tasks.push(format!("set `cluster.version` to `{old}`"));
+            if self.hooks().program(Hook::Install).is_none() && !self.writes_image() {
+                tasks.push(format!("reinstall etcd {old} on every host that has {new}"));
+            }
+        }
+
+        if tasks.is_empty() {
+            tasks.push(
+                "undo what was changed on the hosts, such as a binary or a certificate".to_owned(),
+            );
+            restart = touched;
+        }
+        if !has_quorum {
+            flags.push(Flag::RESTART_ALL);
+        } else if !restart.is_empty() {
+            flags.push(Flag::Restart(Members::named(restart)));
+        }
+        WayBack::Apply { first: tasks.join(", "), flags }
+    }
+
+    fn settings_undo(&self) -> SettingsUndo {
+        let changes: Vec<_> =
+            self.starts_of_old_members().flat_map(|it| self.changed_settings(it)).collect();
+        if !changes.is_empty() {
+            let is_restored =
+                keeps_originals(&self.topology) || changes.iter().all(|it| it.from.is_some());
+            return if is_restored { SettingsUndo::Revert } else { SettingsUndo::NameOldValues };
+        }
+
+        let may_write = |step: &Step| {
+            let Some(entry) = self.topology.member(&step.action.member) else { return false };
+            let named = settings_of(entry);
+            match (self.settings(), self.settings_base()) {
+                (Some(written), _) => {
+                    let own = written.iter().filter(|it| it.member == entry.name);
+                    own.flat_map(|it| &it.changes).any(|change| named.contains_key(&change.key))
+                }
+                // The record shows every change, except that of a secret.
+                (None, Some(_)) => named.values().any(|value| value == WITHHELD),
+                (None, None) => {
+                    !named.is_empty() || self.topology.driver.capabilities().runs_locally
+                }
+            }
+        };
+        if self.starts_of_old_members().any(may_write) {
+            SettingsUndo::NameOldValues
+        } else {
+            SettingsUndo::Nothing
+        }
+    }
+
+    fn starts_of_old_members(&self) -> impl Iterator<Item = &Step> {
+        self.steps.iter().filter(|step| step.op().applies_settings() && !self.arrives(step))
+    }
+
+    /// Whether the plan adds or removes a member, or changes its name or URLs.
+    fn changes_entries(&self) -> bool {
+        self.has_step(Op::changes_members)
+            || self.changes.iter().any(|change| {
+                self.live(change).zip(self.wanted(change)).is_some_and(|(live, entry)| {
+                    live.name.as_ref() != Some(&entry.name) || live.client_urls != entry.client_urls
+                })
+            })
+    }
+
+    /// The version that the plan leaves, and the one that it goes to.
+    fn version_change(&self) -> Option<(Version, Version)> {
+        let new = self.topology.cluster.version?;
+        let old = self.base.members.iter().filter_map(|it| it.version).find(|old| *old != new)?;
+        Some((old, new))
+    }
+
+    fn writes_image(&self) -> bool {
+        let mut written = self.settings().into_iter().flatten().flat_map(|it| &it.changes);
+        written.any(|change| change.key == Key::IMAGE)
+    }
+}
+
+/// What it takes to give the members their old settings.
+enum SettingsUndo {
+    Nothing,
+    Revert,
+    NameOldValues,
+}
