@@ -24,6 +24,17 @@ fn synced(live: &str, given: &Value, wanted: &Value) -> Inputs {
     inputs
 }
 
+/// The file has dropped a setting that every member was `given`, and whose `original` is on record.
+fn reverted(name: &str, given: &str, original: &str) -> Inputs {
+    let mut inputs = synced(THREE, &Value::Null, &json!({}));
+    inputs.topology.driver.kind = DriverKind::Ssh;
+    let [given, original] = [given, original]
+        .map(|value| json!({ "1": { name: value }, "2": { name: value }, "3": { name: value } }));
+    inputs.recording.evidence =
+        serde_json::from_value(json!({ "settings": given, "originals": original })).unwrap();
+    inputs
+}
+
 fn restarts(plan: &Document) -> usize {
     assert!(plan.applyable, "{:?}", plan.findings);
     plan.steps.iter().filter(|step| StepKind::of(&step.action) == StepKind::Restart).count()
@@ -193,4 +204,59 @@ fn a_cut_to_just_above_the_database_has_a_warning() {
             (3, warns)
         );
     }
+}
+
+#[test]
+fn a_deleted_line_brings_the_original_back() {
+    for (original, count, words) in [
+        ("9", 3, "ETCD_MAX_WALS=9"),
+        ("", 3, "etcd's default will apply"),
+        ("7", 0, "To remove it, set it to"),
+    ] {
+        let inputs = reverted("ETCD_MAX_WALS", "7", original);
+        assert_eq!(restarts(&inputs.document()), count);
+        for output in &shown(&inputs)[..2] {
+            assert!(says(output, words), "{output}");
+        }
+    }
+}
+
+#[test]
+fn the_change_id_covers_the_original_and_a_removal_keeps_its_id() {
+    let id = |inputs: Inputs| inputs.document().change_id().unwrap().to_owned();
+    let [eight, nine, none] =
+        ["8", "9", ""].map(|original| id(reverted("ETCD_MAX_WALS", "7", original)));
+    assert!(eight != nine && nine != none);
+
+    let mut earlier = synced(THREE, &json!({ "ETCD_MAX_WALS": "7" }), &json!({}));
+    earlier.topology.driver.kind = DriverKind::Ssh;
+    assert_eq!(id(earlier), none);
+}
+
+#[test]
+fn a_doubtful_original_gives_way_to_an_explicit_or_empty_value() {
+    for (name, given, original, code) in [
+        ("ETCD_MAX_TXN_OPS", "256", "0", "E0144"),
+        ("ETCD_TLS_MIN_VERSION", "TLS1.3", "TLS1.2", "W0307"),
+    ] {
+        let mut inputs = reverted(name, given, original);
+        let plan = inputs.document();
+        let finding = plan.findings.iter().find(|it| it.code == code).unwrap();
+        assert!(finding.help.last().unwrap().as_str().contains("explicit value"), "{finding:?}");
+
+        for value in [given, ""] {
+            for entry in &mut inputs.topology.members {
+                entry.host.env.insert(name.into(), value.into());
+            }
+            let plan = inputs.document();
+            assert!(plan.applyable && plan.findings.iter().all(|it| it.code != code));
+        }
+    }
+}
+
+#[test]
+fn a_driver_without_originals_removes_the_setting() {
+    let mut inputs = reverted("ETCD_MAX_WALS", "7", "9");
+    inputs.topology.driver.kind = DriverKind::Manual;
+    assert_eq!(Job::all(&inputs.document())[0].settings()["ETCD_MAX_WALS"], "");
 }

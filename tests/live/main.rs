@@ -45,6 +45,7 @@ mod recovery;
 mod refusals;
 mod released;
 mod results;
+mod reverts;
 mod reviews;
 mod rollouts;
 mod runs;

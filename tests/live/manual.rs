@@ -89,6 +89,23 @@ fn the_tutorial_replaces_a_member_and_recovers() {
 }
 
 #[test]
+#[ignore = "long"]
+fn a_setting_is_undone_with_and_without_a_quorum() {
+    let change = "
+        echo 'host: { env: { ETCD_MAX_WALS: \"7\" } }' >>prod-eu.yaml
+        etcdplan apply -f prod-eu.yaml --yes
+        cp topology.yaml prod-eu.yaml
+    ";
+    let kill = "for pid in $(cat members/*/*/etcd.pid); do kill -KILL $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done; done";
+    let check = "etcdplan plan -f prod-eu.yaml --detailed-exitcode";
+    let commands = blocks("undo", "etcdplan");
+    let script =
+        [PROD_EU, "ANSWER=yes", change, &commands[0], check, change, kill, &commands[1], check];
+    let output = run(&Program::all()[0], &script);
+    assert_eq!(output.matches("default will apply").count(), 2, "{output}");
+}
+
+#[test]
 fn every_way_back_from_a_lost_quorum_is_planned() {
     let recovery = |word| blocks("recovery", word).concat();
     let restore = |word| blocks("restore", word).concat();

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use support::{Network, Program};
 
 use crate::desk::Desk;
+use crate::reverts::count_with;
 
 /// The file lacks `syncSettings`, which the first releases neither wrote nor read.
 fn sandbox(network: Network) -> Desk {
@@ -362,6 +363,37 @@ fn what_a_release_began_continues_under_its_change_id() {
     fs::write(path("kill-apply"), "").unwrap();
     assert_eq!(released(&desk, &apply).output().unwrap().status.code(), None);
     assert!(finish(&apply) < 3);
+}
+
+#[test]
+#[ignore = "before-originals"]
+fn a_setting_that_a_release_applied_has_no_original() {
+    let desk = sandbox(Network::free());
+    let set = |values: &[(&str, &str)]| {
+        desk.edit("topology.yaml", "next.yaml", |file| {
+            file["policy"]["syncSettings"] = true.into();
+            for (name, value) in values {
+                file["members"][0]["host"]["env"][name] = (*value).into();
+            }
+        });
+    };
+    let (plan, apply) = ("plan -f sandbox/next.yaml", "apply -f sandbox/next.yaml --yes");
+    set(&[("ETCD_MAX_WALS", "7"), ("GOGC", "50")]);
+    succeed(&mut released(&desk, apply));
+    desk.run(&format!("{plan} --detailed-exitcode"), 0);
+
+    // The release's saved plan edits one setting and removes the other.
+    set(&[("ETCD_MAX_WALS", "8")]);
+    succeed(&mut released(&desk, &format!("{plan} -o saved.json")));
+    desk.run("apply saved.json --yes", 0);
+    assert_eq!(["ETCD_MAX_WALS=8", "GOGC=50"].map(|it| count_with(&desk, it)), [1, 0]);
+
+    set(&[]);
+    let reviewed = succeed(&mut released(&desk, &format!("{plan} --format json")));
+    let reviewed: Value = serde_json::from_str(&reviewed).unwrap();
+    let told = desk.run(&format!("{apply} --expect {}", reviewed["changeID"].as_str().unwrap()), 0);
+    assert!(told.contains("default will apply"), "{told}");
+    assert_eq!(["ETCD_MAX_WALS=7", "ETCD_MAX_WALS=8"].map(|it| count_with(&desk, it)), [0, 0]);
 }
 
 /// Runs a command that must succeed, and returns its standard output.

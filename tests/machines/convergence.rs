@@ -1,34 +1,44 @@
 //! Every field of the topology file converges, or is refused with a reason.
 //!
 //! A row edits the file or drifts a host. It then checks the plan, the apply, the real process, and that the next plan is
-//! empty. The rows run in order on one cluster. `FIELDS='host.env members[].name'` runs only those.
+//! empty. A row that edits a setting is also reverted. The rows run in order on one cluster. `FIELDS='host.env members[].name'` runs only those.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::{env, fs};
 
 use serde_yaml::Value;
 
 use crate::bed::{self, address, wait_for};
 use crate::cluster::{await_health, endpoint, etcdctl, process, processes, status};
-use crate::layouts::{Layout, Syntax};
+use crate::layouts::{Layout, QUOTA, RAISED_QUOTA, Syntax};
 use crate::operator::{self, TOPOLOGY, apply, desk, edit, edit_member, etcdplan, plan};
 use crate::writers::Writers;
 
 type Row = (&'static str, fn(&Layout));
 
-const ROWS: &[Row] = &[
-    ("cluster.id", cluster_id),
-    ("cluster.version", version),
+const QUOTA_SETTING: &str = "ETCD_QUOTA_BACKEND_BYTES";
+
+/// The rows that edit a setting or a listener in the file.
+const SETTING_ROWS: &[Row] = &[
     ("host.env", shared_setting),
     ("members[].host.env", own_setting),
-    ("policy.refresh", drift),
     ("policy.syncSettings", record),
-    ("host.settings", settings_of_another_tool),
     ("members[].host.listenClientURLs", client_listener),
     ("members[].host.listenPeerURLs", peer_listener),
     ("members[].clientURLs", client_urls),
     ("members[].peerURLs", peer_urls),
+];
+
+/// The rows that also edit a setting on a host.
+const DRIFT_ROWS: &[Row] = &[
+    ("policy.refresh", drift),
+    ("host.settings", settings_of_another_tool),
     ("members[].name", name),
+];
+
+const OTHER_ROWS: &[Row] = &[
+    ("cluster.id", cluster_id),
+    ("cluster.version", version),
     ("members[].id", member_id),
     ("members[].role", role),
     ("host.dataDir", |_| shared_location("dataDir", "/data/other")),
@@ -68,21 +78,43 @@ pub(crate) fn run(layout: &Layout) {
     every_field_has_a_row();
     the_settings_that_adopt_offers_change_nothing(&adopted);
     let writers = Writers::start();
-    let chosen = env::var("FIELDS").ok();
-    for (field, row) in ROWS {
-        if chosen.iter().all(|chosen| chosen.split(' ').any(|it| it == *field)) {
-            println!("== {field}");
-            row(layout);
-        }
+    chosen(SETTING_ROWS).for_each(|row| run_and_revert(layout, row));
+    // The other rows edit units and manifests.
+    if layout.container.is_none() && layout.syntax != Syntax::Yaml {
+        chosen(DRIFT_ROWS).for_each(|row| run_and_revert(layout, row));
+        chosen(OTHER_ROWS).for_each(|row| row(layout));
+        a_deleted_database_is_replaced(layout);
     }
-    a_deleted_database_is_replaced(layout);
     writers.verify(&[1, 2, 3]);
+}
+
+fn chosen(rows: &[Row]) -> impl Iterator<Item = fn(&Layout)> {
+    let fields = env::var("FIELDS").ok();
+    let rows = rows
+        .iter()
+        .filter(move |(field, _)| fields.iter().all(|all| all.split(' ').any(|it| it == *field)));
+    rows.inspect(|(field, _)| println!("== {field}")).map(|(_, row)| *row)
+}
+
+/// After the revert, each process has exactly its first settings, and no host keeps an original.
+fn run_and_revert(layout: &Layout, row: fn(&Layout)) {
+    let (file, first) = (operator::topology(), [1, 2, 3].map(all_running));
+    row(layout);
+
+    edit(|topology| *topology = file);
+    apply("", 0);
+    assert_eq!([1, 2, 3].map(all_running), first);
+    assert_converged();
+    for host in 1..=3 {
+        assert_eq!(bed::run(host, "cat /var/lib/etcdplan/originals/* 2>/dev/null || true"), "");
+    }
 }
 
 fn every_field_has_a_row() {
     let schema = serde_json::from_str(&etcdplan("schema topology", 0).stdout).unwrap();
     let stateless = STATELESS.iter().flat_map(|(_, fields)| fields.split_whitespace());
-    let listed = ROWS.iter().map(|(field, _)| *field).chain(stateless).map(str::to_owned);
+    let rows = [SETTING_ROWS, DRIFT_ROWS, OTHER_ROWS].concat();
+    let listed = rows.iter().map(|(field, _)| *field).chain(stateless).map(str::to_owned);
     assert_eq!(fields(&schema, &schema, ""), listed.collect());
 }
 
@@ -120,6 +152,11 @@ fn the_settings_that_adopt_offers_change_nothing(adopted: &str) {
     apply("", 0).mentions(&["No changes."]);
     assert_eq!([1, 2, 3].map(process), before);
     plan("--no-refresh --detailed-exitcode", 0).mentions(&["The hosts were not read"]);
+
+    edit(|file| unset(&mut file["host"]["env"], QUOTA_SETTING));
+    plan("--no-refresh --detailed-exitcode", 0).mentions(&["stays on"]);
+    apply("", 0).mentions(&["No changes.", "stays on"]);
+    assert!(!plan("--detailed-exitcode", 0).all.contains("stays on"));
 }
 
 fn assert_converged() {
@@ -145,13 +182,35 @@ fn is_refused(change: impl FnOnce(), words: &[&str]) {
     edit(|topology| *topology = file);
 }
 
-/// The value that the process on a host has for a setting, as a flag or a variable.
-fn running(host: usize, flag: &str) -> Option<String> {
-    let words = bed::run(host, &format!("cd /proc/{}; cat cmdline environ", process(host)));
-    let names = [format!("--{flag}="), Syntax::Variables.spell(flag)];
-    let value =
-        words.split('\0').find_map(|word| names.iter().find_map(|name| word.strip_prefix(name)));
-    value.filter(|value| !value.is_empty()).map(str::to_owned)
+/// The value that the process on a host has for a setting.
+pub(crate) fn running(host: usize, flag: &str) -> Option<String> {
+    all_running(host).remove(flag)
+}
+
+/// The settings of the process on a host by their flags, whether it has flags, variables or a configuration file.
+fn all_running(host: usize) -> BTreeMap<String, String> {
+    let words = bed::run(host, &format!("cd /proc/{}; cat environ cmdline", process(host)));
+    let mut all = BTreeMap::new();
+    for (name, value) in words
+        .replace("--config-file\0", "--config-file=")
+        .split('\0')
+        .filter_map(|word| word.split_once('='))
+    {
+        if let Some(name) = name.strip_prefix("--").or(name.strip_prefix("ETCD_")) {
+            all.insert(name.to_lowercase().replace('_', "-"), value.to_owned());
+        }
+    }
+
+    if let Some(path) = all.get("config-file") {
+        let file: BTreeMap<String, Value> =
+            serde_yaml::from_str(&bed::run(host, &format!("cat {path}"))).unwrap();
+        let text = |value: &Value| {
+            value.as_str().map_or_else(|| serde_json::to_string(value).unwrap(), str::to_owned)
+        };
+        all.extend(file.into_iter().map(|(key, value)| (key, text(&value))));
+    }
+    all.retain(|_, value| !value.is_empty());
+    all
 }
 
 fn listens(host: usize, port: u16) -> bool {
@@ -201,7 +260,9 @@ fn version(_: &Layout) {
 
 fn shared_setting(_: &Layout) {
     operator::set_variable("ETCD_MAX_TXN_OPS", "2001");
+    operator::set_variable(QUOTA_SETTING, &RAISED_QUOTA.to_string());
     converges("", &["3 to change", "2001"]);
+    assert_eq!(bed::run(1, "stat -c '%U %a' /var/lib/etcdplan/originals/*").trim(), "root 600");
     assert_eq!([1, 2, 3].map(|host| running(host, "max-txn-ops").unwrap()), ["2001"; 3]);
 }
 
@@ -215,6 +276,10 @@ fn own_setting(_: &Layout) {
 }
 
 fn drift(layout: &Layout) {
+    edit_member(2, |member| member["host"]["env"]["ETCD_MAX_TXN_OPS"] = "2001".into());
+    edit_member(3, |member| member["host"]["env"]["ETCD_MAX_TXN_OPS"] = "2001".into());
+    apply("", 0);
+
     edit_host(layout, 2, "2001", "2002");
     plan("--no-refresh --detailed-exitcode", 0);
     converges("", &["1 to change", "2002"]);
@@ -239,8 +304,11 @@ fn drift(layout: &Layout) {
 }
 
 /// A review from the record is applied from the hosts, across an interruption.
-fn record(_: &Layout) {
+fn record(layout: &Layout) {
+    shared_setting(layout);
+    edit(|file| unset(&mut file["host"]["env"], QUOTA_SETTING));
     edit(|file| unset(&mut file["host"]["env"], "ETCD_MAX_TXN_OPS"));
+    plan("--no-refresh", 0).mentions(&[&format!("{QUOTA_SETTING}={QUOTA}")]);
     let reviewed: serde_json::Value =
         serde_json::from_str(&plan("--no-refresh --format json", 0).stdout).unwrap();
     let expect = format!("--expect {}", reviewed["changeID"].as_str().unwrap());
@@ -298,6 +366,10 @@ fn client_listener(_: &Layout) {
     apply("", 0);
     assert!(!listens(2, 22379));
     assert_converged();
+
+    // A wildcard displaces the host's own listener on localhost.
+    set(2, "listenClientURLs", vec!["https://0.0.0.0:2379"]);
+    converges("", &["0.0.0.0"]);
 }
 
 fn peer_listener(_: &Layout) {

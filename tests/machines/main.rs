@@ -46,6 +46,7 @@ mod reboots;
 mod recovery;
 mod refusals;
 mod returning;
+mod reverts;
 mod settings;
 mod starts;
 mod stories;
@@ -289,8 +290,9 @@ const STORIES: &[Story] = &[
         name: "convergence",
         run: convergence::run,
         by_default: &[DEBIAN],
-        by_name: &[KUBESPRAY, STATIC_PODS],
+        by_name: &[KUBESPRAY, CONFIG_FILE, STATIC_PODS, COMPOSE],
     },
+    Story { name: "reverts", run: reverts::run, by_default: &[DEBIAN], by_name: &[] },
     Story {
         name: "settings",
         run: settings::run,

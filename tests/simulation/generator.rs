@@ -1,6 +1,7 @@
 //! The random operator. It knows only its own file, so the same story can be told to real servers.
 
 mod bad_changes;
+mod reverts;
 mod wrong_repairs;
 
 use etcdplan::internal::{Purpose, StepKind};
@@ -20,6 +21,8 @@ const REAL_SEEDS: u64 = 20;
 const WRONG_REPAIRS: u64 = 11;
 /// One of this many lives rolls out a poisoned setting or binary.
 pub const BAD_CHANGES: u64 = 19;
+/// One life in this many reverts a change of settings.
+pub const REVERTS: u64 = 23;
 /// The quotas that a file has in turn. The large ones are above etcd's default.
 const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
 const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
@@ -103,6 +106,9 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     }
     if seed >= REAL_SEEDS && seed.is_multiple_of(BAD_CHANGES) {
         return (bad_changes::story(&mut rng), Vec::new());
+    }
+    if seed >= REAL_SEEDS && seed.is_multiple_of(REVERTS) {
+        return (reverts::story(&mut rng), Vec::new());
     }
     let members = (1..=pick(&mut rng, &[1, 1, 2, 3, 3, 3, 3, 4, 5, 5])).map(Entry::new).collect();
     let quotas = if seed >= REAL_SEEDS && seed % 5 == 1 { LARGE_QUOTAS } else { SMALL_QUOTAS };

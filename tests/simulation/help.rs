@@ -47,6 +47,14 @@ impl Life {
         }
     }
 
+    /// The same, but without any work by hand or edit of the file that the help asks for.
+    pub fn follow_first_command(&mut self) {
+        let file = self.file.clone();
+        if let Ok(Some(advice)) = self.next_advice(&file) {
+            self.follow(&Advice::new(&file, advice.command), None);
+        }
+    }
+
     /// Ends the faults, and follows the help until the cluster matches the file.
     pub fn find_way_out(&mut self) {
         self.world.end_faults();

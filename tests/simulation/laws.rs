@@ -40,6 +40,7 @@ pub enum Law {
     DoneMeansSeen,
     LookingDoesNoHarm,
     ABadChangeStopsEarly,
+    ARevertRestores,
     /// If the file and the hosts differ, a plan says so, and the plan after its apply is empty.
     TheFileConverges,
 }

@@ -28,6 +28,7 @@ mod operator;
 mod outages;
 mod real;
 mod reboots;
+mod reverts;
 mod scene;
 mod shrink;
 mod stalled_learners;

@@ -3,6 +3,7 @@
 mod convergence;
 mod inputs;
 mod output;
+mod revert;
 mod review;
 mod second;
 
@@ -60,6 +61,7 @@ pub struct Life {
     saved: Vec<(Rc<Document>, Duration)>,
     /// The last change that `plan` has shown.
     review: Option<Rc<review::Review>>,
+    before_edit: Option<revert::Snapshot>,
     /// The plans whose journal ends with success.
     finished: BTreeSet<String>,
 }
@@ -85,6 +87,7 @@ impl Life {
             transcript: None,
             saved: Vec::new(),
             review: None,
+            before_edit: None,
             finished: BTreeSet::new(),
         }
     }
@@ -92,7 +95,11 @@ impl Life {
     pub fn live(&mut self, line: &Line) {
         self.tell(|| line.to_string());
         match line {
-            Line::File(file) => self.edit(file),
+            Line::File(file) => {
+                self.before_edit = Some(self.snapshot());
+                self.edit(file);
+            }
+            Line::Revert => self.revert(),
             Line::Run(Command::Help, mishap) => self.follow_first_help(*mishap),
             Line::Run(Command::Doctor, _) => self.follow_doctor(),
             Line::Run(command, mishap) => self.run(command, *mishap),

@@ -139,6 +139,8 @@ pub enum Line {
     Repair(Repair),
     /// The operator ends every etcd, and deletes all data.
     Erase,
+    /// A different operator reverts the last edit of the file, applies it, and follows at most one hint.
+    Revert,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -57,7 +57,7 @@ fn site(rng: &mut Rng) -> Site {
     }
 }
 
-fn mishap(rng: &mut Rng) -> Mishap {
+pub(super) fn mishap(rng: &mut Rng) -> Mishap {
     use Accident::{CtrlC, CtrlCTwice, Fail, Hang, Kill, Slow};
     Mishap {
         blow: Blow::Accident(pick(rng, &[CtrlC, CtrlCTwice, Fail, Hang, Kill, Kill, Slow])),

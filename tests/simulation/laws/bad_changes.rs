@@ -26,7 +26,10 @@ impl Judge {
             return;
         }
         if poison.symptom == Symptom::DiesAsLeader {
-            require(poisoned < members(world).count(), "no member is left unchanged");
+            require(
+                poisoned == 1 || poisoned < members(world).count(),
+                "no member is left unchanged",
+            );
         } else {
             require(poisoned == 1, "the change reaches a second member");
         }

@@ -1,0 +1,102 @@
+//! The way back that a failed apply prints, followed on another machine.
+
+use std::fs;
+
+use support::Program;
+
+use crate::desk::Desk;
+use crate::runs::pids;
+
+const APPLY: &str = "apply -f sandbox/next.yaml --yes";
+
+/// Runs the printed command, without the journals of the failed run.
+fn back_out(desk: &Desk, told: &str, words: &str) {
+    let told = told.split_whitespace().collect::<Vec<_>>().join(" ");
+    let (_, way) = told.split_once("To back out, ").unwrap_or_else(|| panic!("{told}"));
+    assert!(way.contains(words), "{told}");
+
+    let command = way.split_once("then run: etcdplan ").unwrap().1;
+    let state = desk.folder.path().join("colleague");
+    let output = desk
+        .command(&format!("{command} --yes"))
+        .env("ETCDPLAN_STATE_DIR", state)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{command}: {output:?}");
+}
+
+/// How many members run with a variable.
+pub(crate) fn count_with(desk: &Desk, variable: &str) -> usize {
+    let has_it = |pid: &&String| {
+        let environment = fs::read_to_string(format!("/proc/{pid}/environ")).unwrap();
+        environment.split('\0').any(|it| it == variable)
+    };
+    pids(&desk.folder.path().join("sandbox/members")).iter().filter(has_it).count()
+}
+
+#[test]
+fn a_revert_brings_back_the_member_and_its_own_value() {
+    for members in [1, 3] {
+        let desk = Desk::new(&Program::all().pop().unwrap());
+        desk.start_sandbox(members);
+        desk.edit("topology.yaml", "next.yaml", |_| {});
+        let mut restart = desk.command(&format!("{APPLY} --restart all --allow-outage"));
+        assert!(restart.env("ETCD_MAX_WALS", "9").output().unwrap().status.success());
+
+        desk.edit("topology.yaml", "next.yaml", |file| {
+            file["host"]["env"]["ETCD_MAX_WALS"] = "7".into();
+            file["host"]["env"]["ETCD_AUTH_TOKEN"] = "bogus".into();
+        });
+        let told = desk.run(&format!("{APPLY} --allow-outage"), 5);
+        assert!(
+            told.contains("Changed: infra") && told.contains("Not changed: ") == (members > 1),
+            "{told}"
+        );
+
+        desk.edit("topology.yaml", "next.yaml", |_| {});
+        back_out(&desk, &told, "revert the file");
+        assert_eq!(count_with(&desk, "ETCD_MAX_WALS=9"), members);
+        desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0);
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn without_a_record_the_old_value_must_be_named() {
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
+    let set = |value: &str| {
+        desk.edit("topology.yaml", "next.yaml", |file| {
+            file["policy"]["syncSettings"] = false.into();
+            file["host"]["env"]["ETCD_MAX_REQUEST_BYTES"] = value.into();
+        });
+    };
+    set("1200");
+    let told = desk.run(&format!("{APPLY} --restart all"), 5);
+
+    set("");
+    back_out(&desk, &told, "put the previous settings into the file");
+    assert_eq!(count_with(&desk, "ETCD_MAX_REQUEST_BYTES=1200"), 0);
+}
+
+#[test]
+#[ignore = "upgrades"]
+fn an_upgrade_is_undone_by_its_old_binary_or_a_downgrade() {
+    let [old, new] = ["3.6.", "3.7."].map(Program::release);
+    let desk = Desk::with_sandbox(&old);
+    let choose = |etcd: &Program, hook: &str| {
+        desk.edit("topology.yaml", "next.yaml", |file| {
+            file["driver"]["process"]["etcd"] = etcd.path("etcd").display().to_string().into();
+            file["cluster"]["version"] = etcd.version.clone().into();
+            file["hooks"]["afterStart"] = vec!["sh", "-c", hook].into();
+        });
+    };
+
+    let fails_last = "echo >>calls; [ $(wc -l <calls) -lt 3 ]";
+    for (hook, words) in [("false", "reinstall etcd 3.6"), (fails_last, "--downgrade")] {
+        choose(&new, hook);
+        let told = desk.run(APPLY, 5);
+        choose(&old, "true");
+        back_out(&desk, &told, words);
+        desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0);
+    }
+}
