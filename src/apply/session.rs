@@ -155,6 +155,8 @@ struct Session<'a, B: Backend, O> {
 struct History {
     /// Whether an action or a hook has begun.
     has_acted: bool,
+    /// The same, before the current action was announced.
+    had_acted: bool,
     steps_done: usize,
     /// The member that was last asked to defragment, as it was then.
     last_defragmented: Option<LiveMember>,
@@ -222,7 +224,13 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         self.stop_watching_start();
         self.begin_start(action)?;
         self.expect_effect_on_process(action);
-        self.record_intent().await?;
+        if let Err(unrecorded) = self.record_intent().await {
+            // Unlike a write that timed out, a rejected one is known to have changed nothing.
+            if unrecorded.code == code::STUCK_LOCK {
+                self.history.has_acted = self.history.had_acted;
+            }
+            return Err(unrecorded);
+        }
         Box::pin(self.confirm_lock()).await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
         // stopped.
@@ -255,7 +263,9 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
 
     fn note(&mut self, event: Event<'_>) -> Result<(), Finding> {
         self.operator.show(event);
-        self.history.has_acted |= matches!(event, Event::Act(_));
+        if let Event::Act(_) = event {
+            self.history.had_acted = std::mem::replace(&mut self.history.has_acted, true);
+        }
         let fact = match event {
             Event::Act(action) => Fact::Act(action.clone()),
             Event::Answer(answer) => Fact::Answer(answer.clone().err()),

@@ -9,7 +9,7 @@ use clap::{ArgMatches, Command};
 
 use crate::backend::journal;
 use crate::base::finding::{Finding, Severity};
-use crate::base::help::Check;
+use crate::base::help::{Check, Hint, Remedy};
 use crate::cli::default_file;
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 
@@ -64,6 +64,21 @@ impl Invocation {
                 iter::empty(),
                 &format!("{flags} --hosts"),
             );
+        }
+        self.complete_lock_hints(findings);
+    }
+
+    /// Replaces the bare `--lock none` in a hint with this whole command, which makes the same plan.
+    fn complete_lock_hints(&self, findings: &mut [Finding]) {
+        for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
+            if Remedy::stored_as(help) != Some(Remedy::SkipLock) {
+                continue;
+            }
+
+            let command = self.command_line(&["apply"], &["lock", "lock_timeout"]);
+            if is_shown_as_it_is(&command) {
+                *help = Hint::skip_lock(&format!("{command} --lock none")).into();
+            }
         }
     }
 

@@ -16,20 +16,28 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::keys::WriteError;
 use super::login::is_auth_error;
 use super::{Cluster, error_message, timeouts};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::Remedy;
 use crate::cluster::member::ClusterId;
 
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
 const KEY: &str = "etcdplan/lock";
+
+/// A key that never exists, so that rewriting it tests a member's limits and stores nothing.
+const PROBE_KEY: &str = "etcdplan/lock-probe";
 
 /// What separates the holder from the cluster id in the value. Earlier releases write only the holder.
 const IN_CLUSTER: &str = ", in cluster ";
 
 /// How long a lock outlives its holder.
 const TTL: Duration = Duration::from_secs(15);
+
+/// How many seconds after its lease a lock counts as stuck. The leader revokes expired leases twice a second.
+const OVERDUE_SECONDS: i64 = 2;
 
 /// How often the lease is renewed.
 const RENEWAL: Duration = Duration::from_secs(3);
@@ -137,6 +145,9 @@ impl Lock {
                 // If that fails, the lease has expired or will expire.
                 let _ = cluster.ask_any(timeouts::KEY, revoke).await;
             }
+            Some(other) if other.is_overdue(cluster).await => {
+                return Ok(LockAttempt::Held(stuck(cluster, &other.name).await));
+            }
             Some(other) => return Ok(LockAttempt::Held(held(&other.name))),
             None => {}
         }
@@ -192,9 +203,13 @@ impl Drop for Lock {
 }
 
 impl Cluster {
-    /// `None`: nobody holds the lock, or it cannot be read.
+    /// Names the run that holds the lock. Returns `None` if no live run holds it, or it cannot be read.
     pub(crate) async fn lock_holder(&self) -> Option<String> {
-        Some(find_holder(self).await.ok()?.filter(|holder| !holder.is_restored)?.name)
+        let holder = find_holder(self).await.ok()??;
+        if holder.is_restored || holder.is_overdue(self).await {
+            return None;
+        }
+        Some(holder.name)
     }
 
     /// The condition that this client still has the lock, if it has taken it.
@@ -260,6 +275,15 @@ struct Holder {
     is_restored: bool,
 }
 
+impl Holder {
+    /// Whether its lease has expired, and etcd has failed to revoke it. The lease's TTL then keeps falling below zero,
+    /// whereas that of an unknown lease is -1.
+    async fn is_overdue(&self, cluster: &Cluster) -> bool {
+        let ask = async |mut client: Client| client.lease_time_to_live(self.lease, None).await;
+        cluster.ask_any(timeouts::KEY, ask).await.is_ok_and(|lease| lease.ttl() <= -OVERDUE_SECONDS)
+    }
+}
+
 async fn find_holder(cluster: &Cluster) -> Result<Option<Holder>, Error> {
     let found = cluster
         .ask_any(timeouts::KEY, async |mut client: Client| client.get(KEY, None).await)
@@ -317,11 +341,43 @@ fn held(holder: &str) -> Finding {
         .help(format!("if the other apply has crashed, its lock expires within {}", TimeSpan(TTL)))
 }
 
+/// The finding for a lock that has outlived its lease. The run keeps waiting unless a member is seen to reject writes,
+/// because an overloaded cluster also revokes leases late.
+async fn stuck(cluster: &Cluster, holder: &str) -> Finding {
+    let message = "the lock is stuck: its lease has expired, but etcd has not removed it";
+    let finding = Finding::not_yet(code::STUCK_LOCK, message)
+        .detail(format!("it was taken by {holder}"))
+        .help(Remedy::SkipLock);
+
+    for endpoint in cluster.endpoints() {
+        match cluster.rewrite_key_through(&endpoint, PROBE_KEY).await {
+            Err(WriteError::Rejected(why)) => {
+                return finding.into_error().detail(format!("`{endpoint}` rejects writes: {why}"));
+            }
+            Err(WriteError::Impossible(why)) => {
+                return finding.detail(format!("the cluster rejects writes: {why}"));
+            }
+            Ok(()) | Err(WriteError::Transient(_)) => {}
+        }
+    }
+    finding
+}
+
 /// The finding for etcd's message about a key of etcdplan that cannot be written.
 pub(crate) fn key_unavailable(message: String) -> Finding {
     if message == LOCK_IS_LOST {
         return lost_lock();
     }
+    if let Some(setting) = exceeded_limit(&message) {
+        return Finding::error(
+            code::STUCK_LOCK,
+            "the cluster rejects writes, so this apply cannot be locked or recorded",
+        )
+        .detail(message)
+        .detail(format!("`{setting}` is too low"))
+        .help(Remedy::SkipLock);
+    }
+
     let finding = if is_auth_error(&message) {
         Finding::error("E0442", "the etcd user does not have permission to take the lock")
             .help("log in as a user with the `root` role, which may also change members")
@@ -335,6 +391,14 @@ pub(crate) fn key_unavailable(message: String) -> Finding {
         Finding::not_yet(code::NO_LOCK, "the lock cannot be taken")
     };
     finding.detail(message).help("to apply without the lock: `--lock none`")
+}
+
+/// The setting whose limit made etcd reject a request with this message.
+fn exceeded_limit(message: &str) -> Option<&'static str> {
+    if message.contains("request is too large") {
+        return Some("ETCD_MAX_REQUEST_BYTES");
+    }
+    message.contains("too many operations").then_some("ETCD_MAX_TXN_OPS")
 }
 
 /// Whether etcd refuses a write because of NOSPACE or CORRUPT.

@@ -1,6 +1,8 @@
 //! The lock has one holder at a time, and expires if that holder dies.
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +13,8 @@ use etcdplan::url::Urls;
 use support::{Program, Servers};
 use tokio::time::{Instant, sleep};
 
+use crate::desk::Desk;
+use crate::runs::pids;
 use crate::{PATIENCE, connect, settings, until};
 
 /// The greatest age of a lock at which a run still acts.
@@ -126,5 +130,64 @@ async fn a_lost_lock_changes_no_key() {
         lock.release().await;
         let found = Etcd::read_keys(&*cluster, Keys::One("etcdplan/a"), true).await.unwrap();
         assert_eq!(found["etcdplan/a"], b"1");
+    }
+}
+
+/// Applies a setting that makes a single member reject writes, and reverts it with the command that E0459 prints.
+/// Returns the output with that error.
+fn revert_without_the_lock(desk: &Desk, setting: &str, value: &str) -> String {
+    desk.start_sandbox(1);
+    desk.edit("topology.yaml", "next.yaml", |file| file["host"]["env"][setting] = value.into());
+    desk.run("apply -f sandbox/next.yaml --yes --allow-outage", 5);
+
+    let members = desk.folder.path().join("sandbox/members");
+    let before = pids(&members);
+    let told = desk.run("apply -f sandbox/topology.yaml --yes --allow-outage", 1);
+    assert!(told.contains("E0459") && told.contains("Nothing was changed."), "{told}");
+    assert_eq!(pids(&members), before);
+
+    let command = told.split('`').find(|span| span.ends_with("--lock none")).expect(&told);
+    desk.run(command.strip_prefix("etcdplan ").unwrap(), 0);
+    let plan = desk.run("plan -f sandbox/topology.yaml --detailed-exitcode", 0);
+    assert!(!plan.contains("W0420"), "{plan}");
+    told
+}
+
+/// A desk whose etcd gets this flag along with `ETCD_MAX_WALS=7`. A file with such a limit would be refused.
+fn desk_with_hidden_flag(program: &Program, flag: &str) -> Desk {
+    let mut desk = Desk::new(program);
+    let script = format!(
+        "#!/bin/sh\n[ \"$ETCD_MAX_WALS\" != 7 ] || set -- \"$@\" {flag}\nexec {} \"$@\"\n",
+        desk.etcd.display()
+    );
+    desk.etcd = desk.folder.path().join("etcd");
+    fs::write(&desk.etcd, script).unwrap();
+    fs::set_permissions(&desk.etcd, fs::Permissions::from_mode(0o755)).unwrap();
+    desk
+}
+
+#[test]
+fn a_rejected_lock_or_record_has_a_way_out() {
+    for program in Program::all() {
+        let told = revert_without_the_lock(&Desk::new(&program), "ETCD_MAX_REQUEST_BYTES", "1025");
+        assert!(told.contains("request is too large"), "{told}");
+
+        let desk = desk_with_hidden_flag(&program, "--max-txn-ops=0");
+        let told = revert_without_the_lock(&desk, "ETCD_MAX_WALS", "7");
+        assert!(told.contains("too many operations"), "{told}");
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn a_lock_that_outlives_its_lease_has_a_way_out() {
+    // From 3.6 on, a member with this limit cannot publish its URLs, and so never serves.
+    for program in
+        Program::all().iter().filter(|program| program.version.to_string().starts_with("3.5"))
+    {
+        let desk = desk_with_hidden_flag(program, "--max-request-bytes=20");
+        let told = revert_without_the_lock(&desk, "ETCD_MAX_WALS", "7");
+        assert!(told.contains("the lock is stuck"), "{told}");
+        desk.run("apply -f sandbox/topology.yaml --yes --allow-outage --restart all", 0);
     }
 }

@@ -58,6 +58,8 @@ pub(super) enum Record {
     Written(Box<Intent>),
     /// This run could not write the record: it has no lock, or an alarm is active.
     Unwritable,
+    /// A limit of etcd rejected the record of this run, which has no lock. The run may be about to lift that limit.
+    Rejected,
 }
 
 impl RecordState {
@@ -194,7 +196,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             Err(finding) if self.lock.is_held() && finding.code != code::ALARM_BLOCKS_WRITE => {
                 return Err(finding);
             }
-            Err(_) if self.record.status == Record::Unwritable => {}
+            Err(_) if matches!(self.record.status, Record::Unwritable | Record::Rejected) => {}
+            Err(finding) if finding.code == code::STUCK_LOCK => {
+                self.record.status = Record::Rejected;
+                self.show("the cluster rejects writes, so this apply is recorded only once it accepts them again");
+            }
             Err(finding) => {
                 self.record.status = Record::Unwritable;
                 if self.plan.steps.iter().any(|step| matches!(step.op(), Op::Restart { .. })) {
@@ -230,16 +236,17 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 self.write_record(ApplyState::Finished(Some(outline(self.plan)))).await
             }
             Record::Other if is_overdue && has_lock => self.record_intent().await,
-            Record::Inherited | Record::Written(_) if is_finished => {
+            Record::Inherited | Record::Written(_) | Record::Rejected if is_finished => {
                 self.write_record(ApplyState::Finished(Some(outline(self.plan)))).await
             }
-            Record::Written(_) if has_lock => self.record_intent().await,
+            Record::Written(_) | Record::Rejected if has_lock => self.record_intent().await,
             Record::Unread
             | Record::Other
             | Record::Kept
             | Record::Inherited
             | Record::Written(_)
-            | Record::Unwritable => Ok(()),
+            | Record::Unwritable
+            | Record::Rejected => Ok(()),
         };
         match written {
             Err(lost) if lost.code == code::LOST_LOCK => return Err(lost),

@@ -155,6 +155,8 @@ pub(crate) const API_SERVER_PAUSES: &str = "W0573";
 pub(crate) const UNDONE_BY_KUBEADM: &str = "W0583";
 /// etcd cannot grant the lock.
 pub(crate) const NO_LOCK: &str = "E0441";
+/// The cluster rejects the writes that take or remove the lock, or that record a run.
+pub(crate) const STUCK_LOCK: &str = "E0459";
 /// `--lost` names a member that still runs, or has its data.
 pub(crate) const NOT_LOST: &str = "E0483";
 pub(crate) const RESTART_IS_NOT_ENOUGH: &str = "E0478";

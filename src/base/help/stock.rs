@@ -31,6 +31,7 @@ pub(crate) enum Remedy {
     RenewOnHost,
     RenewOnMember,
     RenewOwn,
+    SkipLock,
 }
 
 impl Remedy {
@@ -52,6 +53,7 @@ impl From<Remedy> for Text {
             Remedy::RenewOnHost => Hint::new("renew the certificate; if it is new, check the clock of the host"),
             Remedy::RenewOnMember => Hint::new("renew it on that member; if it should be valid, check this machine's clock"),
             Remedy::RenewOwn => Hint::new("renew it"),
+            Remedy::SkipLock => Hint::skip_lock("--lock none"),
         })
     }
 }
@@ -64,6 +66,13 @@ impl Hint {
     pub(crate) fn new_cluster_id(id: impl Display) -> Self {
         let edit = format!("set `cluster.id` in the file to `{id}`");
         Self::when("if a recovery has replaced the cluster").say(edit).edits_file()
+    }
+
+    /// The way past a cluster that rejects writes. `how` is the flag, or the whole command with that flag.
+    pub(crate) fn skip_lock(how: &str) -> Self {
+        Self::when("if this plan fixes the cause and no other apply is running")
+            .say(format!("apply it without the lock: `{how}`"))
+            .changes_flags()
     }
 
     pub(crate) fn ask_doctor(purpose: &str) -> Self {
