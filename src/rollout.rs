@@ -7,10 +7,11 @@
 //! ```
 //!
 //! Nothing is replayed. Every run compares what is wanted with what is there, so a run that was dropped, or a result
-//! that was not written, is no special case. `docs/ci.md` has the six invariants, and `tests/fast/rollouts.rs` explores
+//! that was not written, is no special case. `docs/ci.md` has the invariants, and `tests/fast/rollouts.rs` explores
 //! them. Nothing here does I/O.
 
 pub(crate) mod decision;
 pub(crate) mod footprint;
 pub(crate) mod markers;
+pub(crate) mod revert;
 pub(crate) mod stop;

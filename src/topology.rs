@@ -36,6 +36,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 
 pub(crate) use access::SshAccess;
 pub use driver::{Driver, DriverKind, Exec, Process, Ssh};
+pub(crate) use extends::merged_values;
 pub(crate) use hooks::{Hook, Hooks};
 pub(crate) use load::{
     Contents, TopologyFile, check_policy, errors_in, load_file, load_values, not_a_cluster,
@@ -43,7 +44,6 @@ pub(crate) use load::{
 pub use load::{Loaded, load};
 pub use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPolicy};
 pub(crate) use older_keys::ExtraPolicy;
-pub(crate) use parse::raw_values;
 pub(crate) use paths::{SharedFiles, is_yaml};
 pub use policy::{MinCanLose, Policy, ZoneSpread};
 pub use reserved_variables::identity;

@@ -7,6 +7,7 @@ mod manual;
 mod merge;
 mod other_jobs;
 mod request;
+mod reverts;
 mod reviews;
 
 use crate::base::finding::Finding;

@@ -7,6 +7,11 @@ use crate::report::overview::{self, Overview};
 use crate::report::text::{STRONG, paragraph, table};
 use crate::report::{Depth, Planned, Reader, code};
 use crate::rollout::decision::{Cause, Verdict};
+use crate::rollout::revert::RevertExtent;
+
+/// How a pipeline gets past a cluster that is down. No pull request can be planned for such a cluster.
+pub(crate) const IF_CLUSTER_IS_DOWN: &str = "If that cluster is down, start the manual run for its file to bring it \
+    back, or delete its file so that it no longer holds back the later clusters";
 
 /// How many warnings a result has, and about how many bytes of names in one line. A comment has little room left.
 const WARNINGS: usize = 6;
@@ -21,6 +26,8 @@ pub(crate) struct Row {
     pub differs: bool,
     pub trouble: Option<Text>,
     pub turn: Option<Turn>,
+    /// In a pull request's comment: how much of that pull request's change was reverted here.
+    pub reverted: Option<RevertExtent>,
 }
 
 /// How the apply of one cluster has ended.
@@ -42,6 +49,11 @@ impl Row {
         self.turn.as_ref().is_some_and(|turn| turn.has_applied)
     }
 
+    /// Whether it was applied, and that apply was not the revert of the change being reported.
+    pub(crate) fn has_received_change(&self) -> bool {
+        self.has_applied() && self.reverted.is_none()
+    }
+
     fn stop(&self) -> Option<String> {
         let Verdict::Stop(cause) = self.verdict else { return None };
         let why = match cause {
@@ -51,6 +63,7 @@ impl Row {
             Cause::Stopped => {
                 "an earlier run began this rollout, and failed or was cancelled".to_owned()
             }
+            Cause::Reverted => "its change was reverted in an earlier cluster".to_owned(),
             Cause::Undone => {
                 "it lost its change before any run saw it healthy with that change".to_owned()
             }
@@ -80,10 +93,13 @@ pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
     };
     let is_new = |file: &&String| !earlier.contains(file);
     let turns = || rows.iter().filter_map(|row| Some((&row.file, row.turn.as_ref()?)));
-    let had_nothing = |row: &Row| row.verdict == Verdict::Done && !row.has_applied();
-    let lists: [(&str, Vec<&String>); 4] = [
+    let had_nothing =
+        |row: &Row| row.verdict == Verdict::Done && !row.has_applied() && row.reverted.is_none();
+    let lists: [(&str, Vec<&String>); 6] = [
         ("Remaining steps", turns().flat_map(|(_, turn)| &turn.steps_left).collect()),
-        ("Applied", earlier.iter().chain(files(Row::has_applied).filter(is_new)).collect()),
+        ("Applied", earlier.iter().chain(files(Row::has_received_change).filter(is_new)).collect()),
+        ("Reverted", files(|row| row.reverted == Some(RevertExtent::Whole)).collect()),
+        ("Partly reverted", files(|row| row.reverted == Some(RevertExtent::Part)).collect()),
         ("Nothing left to do", files(had_nothing).filter(is_new).collect()),
         ("Not started", files(|row| row.verdict == Verdict::Wait).collect()),
     ];

@@ -68,6 +68,8 @@ pub struct Review {
     pub stop_age: Option<usize>,
     /// Whether a person has started or repeated this run to resume that rollout.
     pub is_resumed: bool,
+    /// The file of an earlier cluster in which the change was reverted, unless a person has released it with this run.
+    pub held_by_revert_in: Option<String>,
     /// The members that were down before a rollout of etcdplan 0.3, which has left no such record in the cluster.
     pub down_before: Option<BTreeSet<MemberId>>,
 }
@@ -119,6 +121,8 @@ pub enum Cause {
     FailedBefore,
     /// The rollout of its change has stopped, and nobody has resumed it.
     Stopped,
+    /// Its change was reverted in an earlier cluster, and nobody has resumed the rollout.
+    Reverted,
     /// It got its change, and lost it again before a run saw it healthy.
     Undone,
     /// It has not been healthy since its change.
@@ -201,6 +205,7 @@ impl Target {
             None => Some(Cause::Unreviewed),
             Some(_) if seen.need == Need::Refused => Some(Cause::Refused),
             Some(shown) if !shown.covers(seen) => Some(Cause::Changed),
+            Some(_) if self.held_reviews().next().is_some() => Some(Cause::Reverted),
             Some(shown) if seen.has_begun(shown) && !may_retry => Some(Cause::FailedBefore),
             Some(_) => self.stopped_review().map(|_| Cause::Stopped),
         }
@@ -212,6 +217,11 @@ impl Target {
         self.pending_reviews().find(|review| {
             !review.is_resumed && review.stop_age.is_some_and(|age| age <= newest.age)
         })
+    }
+
+    /// The reviews whose change waits for a person, because it was reverted in an earlier cluster.
+    pub fn held_reviews(&self) -> impl Iterator<Item = &Review> {
+        self.pending_reviews().filter(|review| review.held_by_revert_in.is_some())
     }
 
     /// Whether a reviewed change has yet to be made. A later commit does not hide that, as its own plan may have

@@ -97,6 +97,16 @@ impl Chain<'_> {
     }
 }
 
+/// The values of a file with all that it inherits, without validation. Returns `None` if a file cannot be parsed.
+pub(crate) fn merged_values(
+    file: &str,
+    bytes: &[u8],
+    files: &mut dyn SharedFiles,
+) -> Option<Value> {
+    let mut chain = Chain { files, sources: Vec::new(), ignores_paste_errors: false };
+    Some(chain.merged(parse::source(file, bytes).ok()?).ok()?.values)
+}
+
 /// Whether the values are only settings for other files. A file that names a cluster is never taken for a shared
 /// one, so that it is an error to forget its members.
 pub(super) fn is_shared(values: &Value) -> bool {

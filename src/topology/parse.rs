@@ -87,11 +87,6 @@ pub(super) fn parse(
     }
 }
 
-/// The values of one file, without validation. `None`: it is invalid YAML, or too large.
-pub(crate) fn raw_values(bytes: &[u8]) -> Option<Value> {
-    Some(parse(&source("", bytes).ok()?, false).ok()?.values)
-}
-
 /// A line in lower case, without its comment, spaces and quotes.
 fn bare(line: &str) -> String {
     let before_comment = line.chars().take_while(|character| *character != '#');

@@ -101,7 +101,9 @@ fn successors(world: &World, judge: &mut Judge) -> Successors {
         format_args!("staging's file is deleted"),
         world.without_staging().filter(|_| is_stuck).map(Ok),
     );
-    let resume = is_stuck.then(|| (world.commits - 1, true));
+    let is_held =
+        world.history.iter().flat_map(|commit| commit.results).any(|result| result.held_runs != 0);
+    let resume = (is_stuck || is_held).then(|| (world.commits - 1, true));
     for (run, is_resume) in (0..world.commits).map(|run| (run, false)).chain(resume) {
         for job in
             (0..judge.jobs.len()).filter(|job| *job == 0 || world.history[run].is_first_job_green)
@@ -208,6 +210,9 @@ fn each_invariant_fails_without_its_rule() {
         (Rule::LaterJobsCount, TWO_JOBS, 1, "In order"),
         (Rule::OnlyAPersonResumes, ONE_JOB, 1, "Stopped"),
         (Rule::OnlyAPersonResumes, TWO_JOBS, 1, "Stopped"),
+        (Rule::ARevertHoldsTheRest, ONE_JOB, 0, "Reverted"),
+        (Rule::ARevertHoldsTheRest, TWO_JOBS, 0, "Reverted"),
+        (Rule::ARetryReleasesNothing, ONE_JOB, 1, "Reverted"),
         (Rule::NewerCommitsCount, ONE_JOB, 0, "Current"),
         (Rule::AReviewIsUsedUp, ONE_JOB, 1, "Once"),
         (Rule::ThePushMustArrive, ONE_JOB, 1, "Honest"),

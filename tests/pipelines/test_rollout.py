@@ -127,11 +127,12 @@ class Merges(Story):
         push = self.repository.merge(self.reviewed())
         staging.remove_learner()
         revert = self.reviewed("revert")
-        self.assert_comment(revert, "`clusters/prod/eu.yaml`: the next run also applies the change of #1")
+        self.assert_comment(revert, "`clusters/prod/eu.yaml`: it still waits for the change of #1")
         newer = self.repository.merge(revert)
         self.github.apply(push).fails("a newer commit has changed it", "exit-code=4")
+        self.github.apply(newer).fails("it was reverted in `clusters/staging/eu.yaml`")
         self.assertEqual([staging.members(), production.members()], [[0], [0]])
-        self.github.apply(newer).passes()
+        self.github.resume().passes()
         self.assertEqual([staging.members(), production.members()], [[0], [0, 5]])
 
     def test_a_second_merge_during_an_apply(self) -> None:

@@ -1,4 +1,4 @@
-"""The six invariants of docs/ci.md. They are judged by the real clusters, and never by the comments' markers."""
+"""The invariants of docs/ci.md, except the one in reverts.py. They are judged by the clusters, never by the comments."""
 
 from clusters import ORDER, Cluster, value_in
 from forge import Forge, Merge

@@ -136,6 +136,7 @@ impl<'f> Rollout<'f> {
             differs: stage.differs(),
             trouble: stage.trouble(),
             turn: stage.turn.clone(),
+            reverted: None,
         });
         rows.collect()
     }
@@ -153,7 +154,7 @@ impl<'f> Rollout<'f> {
             }
             Cause::Refused | Cause::Unwell => Exit::Refused,
             Cause::Unreviewed | Cause::Changed | Cause::Undone | Cause::Outdated => Exit::Stale,
-            Cause::Failed | Cause::FailedBefore | Cause::Stopped => {
+            Cause::Failed | Cause::FailedBefore | Cause::Stopped | Cause::Reverted => {
                 of_turn.unwrap_or(Exit::Partial)
             }
         }
@@ -171,6 +172,11 @@ impl Stage<'_> {
 
     pub(in crate::cli) fn differs(&self) -> bool {
         self.target.seen.as_ref().is_some_and(|seen| seen.need != Need::Nothing)
+    }
+
+    /// Whether its file is valid, and the cluster could not be observed or does not accept writes.
+    pub(in crate::cli) fn may_be_down(&self) -> bool {
+        self.file.contents.is_ok() && self.target.seen.as_ref().is_none_or(|seen| !seen.is_sound)
     }
 
     pub(in crate::cli) fn findings(&self) -> &[Finding] {

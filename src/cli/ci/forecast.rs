@@ -6,11 +6,13 @@ use crate::base::finding::Finding;
 use crate::cli::apply::rollout::Stage;
 use crate::cli::ci::job::Job;
 use crate::cli::ci::other_jobs::later_clusters;
+use crate::cli::ci::reverts::RevertFinder;
 use crate::cli::ci::reviews::{Request, Reviews};
 use crate::cli::fleet::Fleet;
-use crate::report::rollout::{alert, span};
+use crate::report::rollout::{IF_CLUSTER_IS_DOWN, alert, span};
 use crate::rollout::decision::{Cause, Review, Target, Verdict, own_verdicts};
 use crate::rollout::markers::Comment;
+use crate::rollout::revert::RevertExtent;
 use crate::rollout::stop::fixed_rollouts;
 
 /// How many clusters a comment lists.
@@ -40,10 +42,16 @@ impl Forecast {
         let targets = stages.iter().map(|stage| after_merge(number, stage, &mut reviews));
         let mut targets = targets.collect::<Result<Vec<_>, _>>()?;
         let later = later_clusters(&targets, fleet, &mut reviews)?;
+
+        let mut reverts = RevertFinder::new(job, &mut reviews);
+        reverts.hold_reverted_changes(
+            fleet,
+            stages.iter().map(|stage| stage.file).zip(&mut targets),
+        )?;
         for (request, position) in fixed_rollouts(&targets, &own_verdicts(&targets, &later)) {
             // Taking a change out of staging is no reason to give it to production.
             if let Some(stage) = stages.get(position)
-                && !reviews.is_reverted(request, stage.file)?
+                && reverts.extent(request, stage.file)? != Some(RevertExtent::Whole)
             {
                 forecast.resumes.insert(request);
             }
@@ -57,7 +65,10 @@ impl Forecast {
             stages.iter().zip(&targets).zip(own_verdicts(&targets, &later))
         {
             let file = span(&stage.file.path.to_string_lossy());
-            if let Some(what) = forecast.add(&file, target, verdict, &reviews, job) {
+            if let Some(mut what) = forecast.add(&file, target, verdict, &reviews, job) {
+                if matches!(verdict, Verdict::Stop(_)) && stage.may_be_down() {
+                    what = format!("{what}. {IF_CLUSTER_IS_DOWN}");
+                }
                 forecast.lines.push((
                     target.is_in_push && verdict == Verdict::Apply,
                     format!("- {file}: {what}."),
@@ -122,6 +133,13 @@ impl Forecast {
                 } else {
                     format!("{requests} is being applied. If its run stops, this cluster holds back all after it until somebody resumes the rollout")
                 })
+            }
+            Verdict::Stop(Cause::Reverted) => {
+                let held = names(&target.held_reviews().filter_map(|review| review.request).collect(), job);
+                self.hold.get_or_insert(format!("Held back by {held}."));
+                Some(format!(
+                    "it still waits for the change of {held}, which is reverted in an earlier cluster. Runs stop here until you revert that change here too, or resume the rollout to apply it"
+                ))
             }
             Verdict::Stop(_) if !open.is_empty() => {
                 self.hold.get_or_insert(format!("Held back by {requests}."));

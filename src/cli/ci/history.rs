@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use crate::base::finding::{Finding, code};
 use crate::cli::ci::job::Job;
 use crate::cli::fleet::{ChangedPaths, Fleet, FleetFile, resolved};
-use crate::topology;
 
 /// A review that is older than this many commits counts as absent.
 const DEPTH: &str = "--max-count=2000";
@@ -77,24 +76,11 @@ pub(super) fn path_after(commits: &[Commit], path: PathBuf) -> PathBuf {
     })
 }
 
-/// Whether a cluster's files say the same in the checkout as at this commit. Comments and layout do not count.
-pub(super) fn is_as_at(job: &Job, commit: &str, file: &FleetFile) -> Result<bool, Finding> {
-    let diff = ["diff", "--name-status", "--relative", "--no-renames", "-z", commit, "HEAD", "--"];
-    let output = job.git(&diff.map(OsStr::new))?;
-    let mut fields = output.split(|byte| *byte == 0);
-    while let Some((status, name)) = fields.next().zip(fields.next().map(OsStr::from_bytes)) {
-        let values = |commit: &str| {
-            let text =
-                job.git(&["show".as_ref(), format!("{commit}:./{}", name.display()).as_ref()]);
-            text.ok().and_then(|text| topology::raw_values(&text))
-        };
-        if ChangedPaths([resolved(name.as_ref())].into()).touches(file)
-            && (status != b"M" || values(commit) != values("HEAD"))
-        {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+/// The path that a file had before these commits, which are given newest first.
+pub(super) fn path_before<'c>(commits: impl Iterator<Item = &'c Commit>, path: PathBuf) -> PathBuf {
+    commits.fold(path, |path, commit| {
+        commit.renames.iter().find(|[_, new]| *new == path).map_or(path, |[old, _]| old.clone())
+    })
 }
 
 /// A job whose path is misspelt, or whose clusters have moved away, would pass and so release the later jobs.

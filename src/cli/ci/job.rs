@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime};
 
@@ -90,6 +90,18 @@ impl Job {
 
     pub(super) fn git(&self, arguments: &[&OsStr]) -> Result<Vec<u8>, Finding> {
         self.call("git", arguments, "")
+    }
+
+    /// The content of a file at a commit. Returns `None` if that commit has no such file.
+    pub(super) fn file_at(&self, commit: &str, path: &Path) -> Result<Option<Vec<u8>>, Finding> {
+        let list = ["--literal-pathspecs", "ls-tree", commit, "--"].map(OsStr::new);
+        let entry = self.git(&[&list[..], &[path.as_os_str()]].concat())?;
+        match String::from_utf8_lossy(&entry).split_whitespace().collect::<Vec<_>>().as_slice() {
+            [_mode, "blob", id, ..] => {
+                self.git(&["cat-file", "blob", *id].map(OsStr::new)).map(Some)
+            }
+            _ => Ok(None),
+        }
     }
 
     /// Fetches the job's branch, and returns its newest commit.

@@ -13,14 +13,19 @@ use crate::cli::apply::rollout::{Rollout, Sighting, Stage};
 use crate::cli::apply::several;
 use crate::cli::args::Apply;
 use crate::cli::ci::job::Job;
+use crate::cli::ci::reverts::RevertFinder;
 use crate::cli::ci::reviews::{Place, Reviews};
 use crate::cli::ci::{history, other_jobs};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
 use crate::rollout::decision::Verdict;
+use crate::rollout::revert::RevertExtent;
 use crate::rollout::stop::Stop;
 
 use outcome::Interruption;
+
+/// The reverts of unfinished rollouts, by pull request and then by the cluster's index.
+type Reverts = BTreeMap<u64, BTreeMap<usize, RevertExtent>>;
 
 struct Run<'a> {
     job: &'a Job,
@@ -33,6 +38,7 @@ struct Run<'a> {
     stops: BTreeMap<u64, Stop<String>>,
     /// The pull requests that a person has resumed with this run.
     resumed: BTreeSet<u64>,
+    reverts: Reverts,
     /// The pull requests that it has begun to apply.
     begun: BTreeSet<u64>,
     /// The request that this run's commit has merged.
@@ -106,6 +112,7 @@ impl<'a> Run<'a> {
                 (stage.target.reviews, *places) = reviews.of(stage.file)?.into_iter().unzip();
             }
         }
+        let reverts = find_reverts(job, fleet, &mut rollout.stages, &mut reviews)?;
         rollout.later = other_jobs::later_clusters(&rollout.targets(), fleet, &mut reviews)?;
         let (mut stops, mut resumed, begun) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
         for (number, request) in &reviews.requests {
@@ -121,6 +128,7 @@ impl<'a> Run<'a> {
             places,
             stops,
             resumed,
+            reverts,
             begun,
             own,
             newest,
@@ -162,7 +170,12 @@ impl<'a> Run<'a> {
                 || first.zip(position).is_some_and(|(first, own)| first < own);
         }
         self.newest = newest;
-        Ok(())
+
+        // A revert in an earlier job's cluster counts even without a written order.
+        self.reviews.newer = newer;
+        let current = self.rollout.stages.iter_mut().filter(|stage| !stage.target.is_outdated);
+        let clusters = current.map(|stage| (stage.file, &mut stage.target));
+        RevertFinder::new(self.job, &mut self.reviews).hold_reverted_changes(self.fleet, clusters)
     }
 
     /// A job that is cancelled may never write again, so it records its beginning in each pull request before it applies.
@@ -178,4 +191,31 @@ impl<'a> Run<'a> {
         }
         Ok(())
     }
+}
+
+/// Holds back the changes that an earlier cluster has reverted, and returns the reverts in the job's own clusters.
+fn find_reverts<'j>(
+    job: &'j Job,
+    fleet: &Fleet,
+    stages: &mut [Stage<'_>],
+    reviews: &mut Reviews<'j>,
+) -> Result<Reverts, Finding> {
+    let unfinished = reviews.requests.iter().filter(|(_, request)| request.is_unfinished());
+    let unfinished: Vec<_> = unfinished.map(|(number, _)| *number).collect();
+
+    let mut finder = RevertFinder::new(job, reviews);
+    finder.hold_reverted_changes(
+        fleet,
+        stages.iter_mut().map(|stage| (stage.file, &mut stage.target)),
+    )?;
+
+    let mut reverts = Reverts::new();
+    for number in unfinished {
+        for (index, stage) in stages.iter().enumerate() {
+            if let Some(extent) = finder.extent(number, stage.file)? {
+                reverts.entry(number).or_default().insert(index, extent);
+            }
+        }
+    }
+    Ok(reverts)
 }

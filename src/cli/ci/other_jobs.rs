@@ -7,9 +7,10 @@ use std::slice;
 use crate::base::finding::Finding;
 use crate::cli::ci::history;
 use crate::cli::ci::reviews::{Request, Reviews};
-use crate::cli::fleet::{Fleet, resolved};
+use crate::cli::fleet::{Fleet, FleetFile, resolved};
 use crate::rollout::decision::{Review, Target};
 use crate::rollout::markers::Comment;
+use crate::topology::is_yaml;
 
 /// A cluster that a comment lists.
 struct Listed {
@@ -42,6 +43,57 @@ pub(super) fn later_clusters(
         }
     }
     Ok(later)
+}
+
+/// Reads the files of other jobs that may have reverted a pull request's change.
+pub(super) fn fleets_with_earlier_clusters(
+    number: u64,
+    fleet: &Fleet,
+    reviews: &Reviews<'_>,
+) -> Vec<Fleet> {
+    if let Some(order) = &fleet.order {
+        return read_each(&order.paths);
+    }
+
+    let changed = reviews.since(number).flat_map(|commit| &commit.changed.0);
+    let mut paths: BTreeSet<_> = changed.filter(|path| is_yaml(path)).cloned().collect();
+    if let Some(request) = reviews.requests.get(&number) {
+        let all = request.comments().flat_map(|comment| listed(comment, request, reviews));
+        paths.extend(all.map(|cluster| cluster.path));
+    }
+    paths.retain(|path| path.is_file() && !fleet.has(path));
+
+    // Not every YAML file of a repository is a topology.
+    let mut fleets = read_each(&Vec::from_iter(paths));
+    fleets.retain(|fleet| fleet.files.iter().all(|file| file.contents.is_ok()));
+    fleets
+}
+
+/// Whether a cluster may come before one of the job's `own` in the rollout of a pull request.
+pub(super) fn comes_before(
+    other: &FleetFile,
+    own: &FleetFile,
+    number: u64,
+    fleet: &Fleet,
+    reviews: &Reviews<'_>,
+) -> bool {
+    let in_job =
+        |file: &FleetFile| fleet.files.iter().position(|known| known.real_path == file.real_path);
+    if in_job(other).is_some() {
+        return in_job(other) < in_job(own);
+    }
+    if let Some(order) = &fleet.order
+        && order.position(own).is_some()
+    {
+        return order.position(other) <= order.position(own);
+    }
+
+    // A comment may list its clusters by name, but the cluster of an earlier job would be done by now.
+    let mut comments = reviews.requests.get(&number).into_iter().flat_map(Request::comments);
+    !comments.any(|comment| {
+        let [other, own] = [other, own].map(|file| reviews.position_in(comment, number, file));
+        other.zip(own).is_some_and(|(other, own)| other > own && !comment.review(other).is_done)
+    })
 }
 
 /// The files of a pull request whose reviewed changes this job cannot make, and no other job has made.

@@ -23,6 +23,8 @@ const REBASED: usize = 20;
 pub(super) struct Reviews<'j> {
     job: &'j Job,
     pub commits: Vec<Commit>,
+    /// The commits after those: of the pull request that the job plans, or pushed since its run began.
+    pub newer: Vec<Commit>,
     /// The request of each commit that was asked about, by the commit's index.
     numbers: BTreeMap<usize, Option<u64>>,
     /// The commits that only their time connects with a pull request.
@@ -64,6 +66,18 @@ impl Request {
     pub(super) fn is_resumed_by(&self, job: &Job) -> bool {
         job.is_resume || self.comment().is_some_and(|it| it.has_stopped(&job.files, &job.run))
     }
+
+    /// Whether a person has asked for its change despite a revert. Retrying a revert that failed does not ask for that.
+    pub(super) fn is_released_by(&self, job: &Job) -> bool {
+        job.is_resume
+            || self.comment().is_some_and(|comment| comment.was_held(&job.files, &job.run))
+    }
+
+    /// Whether its comments list a cluster that is not done.
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.comments()
+            .any(|comment| comment.files().any(|(position, _)| !comment.review(position).is_done))
+    }
 }
 
 impl<'j> Reviews<'j> {
@@ -72,6 +86,7 @@ impl<'j> Reviews<'j> {
         Ok(Self {
             job,
             commits,
+            newer: Vec::new(),
             numbers: BTreeMap::new(),
             guessed: BTreeSet::new(),
             requests: BTreeMap::new(),
@@ -82,6 +97,7 @@ impl<'j> Reviews<'j> {
     pub(super) fn after_merge(job: &'j Job) -> Result<Self, Finding> {
         let mut reviews = Self::new(job, &job.base)?;
         reviews.commits.insert(0, Commit::default());
+        reviews.newer = history::read(job, &format!("{}..HEAD", job.base))?;
         Ok(reviews)
     }
 
@@ -169,16 +185,50 @@ impl<'j> Reviews<'j> {
         Ok(())
     }
 
-    /// Whether the job's checkout has a cluster's files as they were before this pull request.
-    pub(super) fn is_reverted(&self, number: u64, file: &FleetFile) -> Result<bool, Finding> {
-        // A pull request that was rebased has several commits.
-        let commits = self.numbers.iter().filter(|(_, it)| **it == Some(number));
-        for before in commits.filter_map(|(index, _)| self.commits.get(index + 1)) {
-            if history::is_as_at(self.job, &before.id, file)? {
-                return Ok(true);
-            }
+    /// The index of the newest commit of a merged pull request.
+    pub(super) fn last_commit_of(&self, number: u64) -> Option<usize> {
+        let request = self.requests.get(&number)?;
+        let result = self.commits.iter().position(|commit| commit.id == request.merge.result);
+        result.or_else(|| self.known_commits_of(number).min())
+    }
+
+    /// The indexes of the commits that a pull request may be based on. After a rebase, its first commit is a guess.
+    pub(super) fn bases_of(&mut self, number: u64) -> Result<Vec<usize>, Finding> {
+        let Some(mut first) = self.known_commits_of(number).max() else { return Ok(Vec::new()) };
+        while let Some([commit, parent]) = self.commits.get(first..first + 2)
+            && commit.may_be_rebased_with(parent)
+            && self.request_of(first + 1)? == Some(number)
+        {
+            first += 1;
         }
-        Ok(false)
+
+        let certain = self.known_commits_of(number).filter(|index| !self.guessed.contains(index));
+        Ok((certain.max().unwrap_or(first)..=first).map(|index| index + 1).collect())
+    }
+
+    /// The commits that are newer than a merged pull request.
+    pub(super) fn since(&self, number: u64) -> impl Iterator<Item = &Commit> {
+        self.last_commit_of(number).into_iter().flat_map(|index| self.newer_than(index))
+    }
+
+    /// Whether a commit after a merged pull request has touched this cluster.
+    pub(super) fn is_touched_since(&self, number: u64, file: &FleetFile) -> bool {
+        self.since(number).any(|commit| commit.changed.touches(file))
+    }
+
+    /// The path that a cluster's file had at the commit with this index.
+    pub(super) fn path_at(&self, index: usize, file: &FleetFile) -> PathBuf {
+        history::path_before(self.newer_than(index), file.real_path.clone())
+    }
+
+    /// The position of a cluster in a comment of this pull request, even if its file was renamed since.
+    pub(super) fn position_in(
+        &self,
+        comment: &Comment,
+        number: u64,
+        file: &FleetFile,
+    ) -> Option<usize> {
+        position_of(comment, &self.path_at(self.last_commit_of(number)?, file))
     }
 
     /// The number of the request that has brought the commit with this index.
@@ -228,6 +278,17 @@ impl<'j> Reviews<'j> {
         }
         self.requests.insert(number, Request { merge, age, own, others });
         Ok(number)
+    }
+
+    fn known_commits_of(&self, number: u64) -> impl Iterator<Item = usize> {
+        self.numbers
+            .iter()
+            .filter(move |(_, known)| **known == Some(number))
+            .map(|(index, _)| *index)
+    }
+
+    fn newer_than(&self, index: usize) -> impl Iterator<Item = &Commit> {
+        self.newer.iter().chain(self.commits.iter().take(index))
     }
 
     fn is_known(&self, index: usize) -> bool {

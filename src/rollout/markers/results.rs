@@ -5,7 +5,8 @@
 //! ```
 //!
 //! The clusters in `applied` and `unchanged` are done, and those in `used` have only had their change. `stop` may also be
-//! `none` or `undated`. A re-run of a run in `stopped` resumes the rollout.
+//! `none` or `undated`. A re-run of a run in `stopped` resumes the rollout. The optional `held=RUN,RUN` lists the runs
+//! that stopped because the change was reverted in an earlier cluster. No other re-run releases such a change.
 
 use std::collections::BTreeSet;
 
@@ -29,12 +30,14 @@ pub(crate) struct Update<'a> {
     pub run: &'a str,
     pub state: State,
     pub applied: BTreeSet<usize>,
-    /// The other clusters that are done.
+    /// The other clusters that are done, including those whose applied change was reverted.
     pub unchanged: BTreeSet<usize>,
     pub used_up: BTreeSet<usize>,
     pub stop: Option<Stop<String>>,
     /// Whether a re-run of this run resumes the rollout.
     pub may_resume: bool,
+    /// Whether this run stopped because the change was reverted in an earlier cluster.
+    pub is_held: bool,
     /// Whether clusters of the pull request are left to other jobs.
     pub leaves_clusters: bool,
     pub text: String,
@@ -91,6 +94,11 @@ impl Comment {
         self.result_of(job).is_some_and(|result| result.stopped_runs().contains(run))
     }
 
+    /// Whether an earlier attempt of this job and run has reported that a revert holds the change back.
+    pub(crate) fn was_held(&self, job: &str, run: &str) -> bool {
+        self.result_of(job).is_some_and(|result| result.held_runs().contains(run))
+    }
+
     /// Drops what earlier jobs have said about the clusters of other jobs. Returns whether they said anything.
     pub(crate) fn drop_outside_warnings(&mut self) -> bool {
         let is_warning = |line: &str| line.trim_start_matches("> ").starts_with(OUTSIDE);
@@ -114,6 +122,7 @@ impl Comment {
             mut used_up,
             stop,
             may_resume,
+            is_held,
             leaves_clusters,
             text,
         } = update;
@@ -121,7 +130,9 @@ impl Comment {
         let earlier = self.result_of(job);
         let mut stopped = earlier.map(JobResult::stopped_runs).unwrap_or_default();
         stopped.extend(may_resume.then(|| run.to_owned()));
-        applied.extend(self.applied(job).into_iter().filter(is_done));
+        let mut held = earlier.map(JobResult::held_runs).unwrap_or_default();
+        held.extend(is_held.then(|| run.to_owned()));
+        applied.extend((&self.applied(job) - &unchanged).into_iter().filter(is_done));
         unchanged.extend((1..=self.clusters().count()).filter(is_done));
         let done = &applied | &unchanged;
         used_up.extend(earlier.iter().flat_map(|it| list::<usize>(&it.marker, "used")));
@@ -132,12 +143,13 @@ impl Comment {
         };
         let down = earlier.and_then(|earlier| word(&earlier.marker, "down"));
         let marker = format!(
-            "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} used={} stop={stop} -->",
+            "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} used={} stop={stop} {}-->",
             down.map(|down| format!("down={down} ")).unwrap_or_default(),
             joined(&stopped),
             joined(&applied),
             joined(&unchanged - &applied),
             joined(&used_up - &done),
+            if held.is_empty() { String::new() } else { format!("held={} ", joined(&held)) },
         );
         // Once all is done, the failure of a job that had other `files` is no longer true.
         let is_over = done.len() == self.clusters().count() && !leaves_clusters;
@@ -183,6 +195,10 @@ impl JobResult {
         let is_unlisted = word(&self.marker, "stopped").is_none() && !self.has_ended_well();
         let own = word(&self.marker, "run").filter(|_| is_unlisted).map(str::to_owned);
         list(&self.marker, "stopped").into_iter().chain(own).collect()
+    }
+
+    fn held_runs(&self) -> BTreeSet<String> {
+        list(&self.marker, "held")
     }
 
     pub(super) fn has_done(&self, position: usize) -> bool {

@@ -3,7 +3,7 @@
 use etcdplan::internal::Cause;
 
 use super::job::Start;
-use super::knowledge::is_in_push;
+use super::knowledge::{is_in_push, is_released};
 use super::world::{Cluster, Commit, World};
 
 /// The requests whose change this run would give to a cluster.
@@ -46,6 +46,13 @@ pub fn check_apply(world: &World, start: Start, index: usize) -> Result<(), &'st
             stopped_at.is_some_and(|at| !world.history[at.into()..].iter().any(has_shown_it));
         if is_stopped && !is_by_a_person(world, start) {
             return Err("Stopped: a rollout continues by itself");
+        }
+        let is_reverted = |at: usize| {
+            let before = world.files_before(request)[at];
+            world.history[request].files[at] > before && world.files()[at] <= before
+        };
+        if earlier.clone().any(is_reverted) && !is_released(world, start, request) {
+            return Err("Reverted: a cluster gets a change that was taken out of an earlier one");
         }
     }
     Ok(())

@@ -24,6 +24,8 @@ pub enum Rule {
     OnlyEvidenceReleases,
     LaterJobsCount,
     OnlyAPersonResumes,
+    ARevertHoldsTheRest,
+    ARetryReleasesNothing,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +71,7 @@ struct Decision {
     verdict: Verdict,
     awaited: u8,
     used_up: u8,
+    held: u8,
 }
 
 impl Judge {
@@ -167,6 +170,7 @@ impl Judge {
                 verdict,
                 awaited: target.awaited_requests().map(|it| 1 << it).sum(),
                 used_up,
+                held: target.held_reviews().filter_map(|review| Some(1 << review.request?)).sum(),
             }
         });
         self.decisions.entry(known.clone()).or_insert(decisions.collect()).clone()
@@ -211,6 +215,10 @@ fn write_result(
     result.stop =
         attempt.stop(earlier.stop_for_later_runs(), || Stop::At(byte(before.commits - 1)));
     result.started = None;
+    let is_held = decisions.iter().any(|(_, decision)| {
+        decision.verdict == Verdict::Stop(Cause::Reverted) && decision.held >> request & 1 == 1
+    });
+    result.held_runs |= u8::from(is_held) << run;
     // A run that is outdated stays so, and remembering it would only multiply the states.
     result.stopped_runs |=
         u8::from(may_resume && !is_resume && attempt.end == JobEnd::Failed) << run;

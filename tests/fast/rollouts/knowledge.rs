@@ -25,6 +25,7 @@ struct KnownReview {
     is_used_up: bool,
     stop_age: Option<usize>,
     is_resumed: bool,
+    held_by_revert_in: Option<usize>,
 }
 
 impl Known {
@@ -45,6 +46,9 @@ impl Known {
         let open = touches.take_while(|(_, review)| !review.is_done || !has(Rule::AReviewIsUsedUp));
         let open = open.take(if has(Rule::OlderReviewsCount) { COMMITS } else { 1 });
         for (place, (commit, review)) in known.reviews.iter_mut().zip(open) {
+            let is_released = !has(Rule::ARevertHoldsTheRest)
+                || is_released(world, start, commit)
+                || (!has(Rule::ARetryReleasesNothing) && is_resumed(world, start, commit));
             *place = Some(KnownReview {
                 request: world.history[commit].is_request.then_some(commit as u64),
                 age: run - commit,
@@ -52,6 +56,12 @@ impl Known {
                 is_used_up: review.is_used_up && has(Rule::AReviewIsUsedUp),
                 stop_age: stop_age(world, start, commit).filter(|_| has(Rule::OnlyAPersonResumes)),
                 is_resumed: is_resumed(world, start, commit),
+                held_by_revert_in: if is_released {
+                    None
+                } else {
+                    find_revert(world, run, commit, index)
+                        .or_else(|| find_revert(world, world.commits - 1, commit, index))
+                },
             });
         }
         known
@@ -65,13 +75,23 @@ impl Known {
     pub fn target(&self, without: Option<Rule>) -> Target {
         let Self { cluster, file, reviews, is_in_push, is_outdated, has_failed } = *self;
         let reviews = reviews.into_iter().flatten().map(|review| {
-            let KnownReview { request, age, plan, is_used_up, stop_age, is_resumed } = review;
+            let KnownReview { request, age, plan, is_used_up, stop_age, is_resumed, .. } = review;
+            let held_by_revert_in = review.held_by_revert_in.map(|index| index.to_string());
             let plan = plan.map(|plan| Plan {
                 from: if without == Some(Rule::OnlyWhatWasShown) { !plan.to } else { plan.from },
                 ..plan
             });
             let shown = plan.map(|plan| plan.shown(cluster));
-            Review { request, age, shown, is_used_up, stop_age, is_resumed, ..Review::default() }
+            Review {
+                request,
+                age,
+                shown,
+                is_used_up,
+                stop_age,
+                is_resumed,
+                held_by_revert_in,
+                ..Review::default()
+            }
         });
         let mut seen = (!cluster.is_cut_off).then(|| cluster.seen(file));
         // Only the record's end is hidden. Its stamp also says which members a change has cost, which is another rule.
@@ -103,6 +123,23 @@ pub const fn is_in_push(world: &World, run: usize, index: usize) -> bool {
 
 pub const fn is_resumed(world: &World, start: Start, request: usize) -> bool {
     start.is_resume || world.history[request].results[start.job].stopped_runs >> start.run & 1 == 1
+}
+
+/// Whether a person has started the workflow, or has repeated a run that reported the revert.
+pub const fn is_released(world: &World, start: Start, request: usize) -> bool {
+    start.is_resume || world.history[request].results[start.job].held_runs >> start.run & 1 == 1
+}
+
+/// The earlier cluster in which the commit of `run` has reverted a change that this cluster's file still has.
+fn find_revert(world: &World, run: usize, request: usize, index: usize) -> Option<usize> {
+    let (before, after, now) =
+        (world.files_before(request), &world.history[request], &world.history[run]);
+    let changed = |at: usize| before[at] ^ after.files[at];
+    let kept = |at: usize| changed(at) & (before[at] ^ now.files[at]);
+    if !after.is_request || kept(index) == 0 {
+        return None;
+    }
+    (0..index).find(|earlier| now.has_file(*earlier) && kept(*earlier) != changed(*earlier))
 }
 
 fn stop_age(world: &World, start @ Start { run, job, .. }: Start, request: usize) -> Option<usize> {

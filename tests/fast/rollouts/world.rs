@@ -75,6 +75,8 @@ pub struct JobResult {
     pub stop: Option<Stop<u8>>,
     /// A bit for every run that has stopped there.
     pub stopped_runs: u8,
+    /// A bit for every run that has reported a revert in an earlier cluster.
+    pub held_runs: u8,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -108,7 +110,11 @@ pub struct Request {
 
 impl World {
     pub fn files(&self) -> [u8; 3] {
-        self.commits.checked_sub(1).map_or([0; 3], |last| self.history[last].files)
+        self.files_before(self.commits)
+    }
+
+    pub fn files_before(&self, commit: usize) -> [u8; 3] {
+        commit.checked_sub(1).map_or([0; 3], |last| self.history[last].files)
     }
 
     pub fn differs(&self, index: usize) -> bool {
@@ -294,6 +300,9 @@ impl World {
             }
             commit.results[0].stopped_runs &= u8::MAX << first_current;
             commit.results[1].stopped_runs &= 1 << newest;
+            for result in &mut commit.results {
+                result.held_runs &= result.stopped_runs;
+            }
             commit.is_first_job_green &= at + 1 >= newest;
         }
         self

@@ -11,7 +11,7 @@ use crate::cli::ci::other_jobs::waiting_files;
 use crate::cli::ci::reviews::{Request, position_of};
 use crate::cli::fleet::resolved;
 use crate::report::rollout::{Row, alert, list, span};
-use crate::rollout::decision::Verdict;
+use crate::rollout::decision::{Cause, Verdict};
 use crate::rollout::markers::{Comment, State, Update};
 use crate::rollout::stop::{Attempt, Stop};
 
@@ -33,7 +33,8 @@ impl Run<'_> {
             self.job.run_link(),
             self.how_to_resume("re-run it")
         );
-        let text = alert("NOTE", &[words, Earlier::of(&comment, &self.job.files).warnings]);
+        let earlier = Earlier::of(&comment, &self.job.files, &BTreeSet::new());
+        let text = alert("NOTE", &[words, earlier.warnings]);
         let stop = self.stops.get(&number).filter(|_| !self.resumed.contains(&number)).cloned();
         comment.update(Update {
             stop,
@@ -72,8 +73,11 @@ impl Run<'_> {
         let warns = comment.is_some_and(|it| !it.has_result()) && !self.outside(number).is_empty();
         let is_own = self.own == Some(number);
         let is_news = |part: &Part<'_>| part.row.verdict != Verdict::Pass || part.is_newly_used_up;
+        let rows = self.rows_for(number, outcome);
         (is_own && (outcome.failure.is_some() || is_stale || warns))
-            || self.parts(number, &outcome.rows).iter().any(is_news)
+            || comment
+                .is_some_and(|comment| !self.no_longer_applied(number, comment, &rows).is_empty())
+            || self.parts(number, &rows).iter().any(is_news)
     }
 
     fn write_result(
@@ -83,27 +87,41 @@ impl Run<'_> {
         stop: Option<Stop<String>>,
     ) -> Result<(), Finding> {
         let (id, mut comment) = self.current_comment(number)?;
-        let (parts, outside) = (self.parts(number, &outcome.rows), self.outside(number));
+        let rows = self.rows_for(number, outcome);
+        let (parts, outside) = (self.parts(number, &rows), self.outside(number));
         let is_own = self.own == Some(number);
         let is_unfinished = parts.iter().any(|part| !part.row.verdict.is_settled())
             || (stop.is_some() && !outside.is_empty());
         let failure = outcome.failure.as_ref().filter(|_| is_own || is_unfinished);
-        let state = match parts.iter().any(|part| part.row.has_applied()) {
+        let state = match parts.iter().any(|part| part.row.has_received_change()) {
             _ if failure.is_some() => State::Failed,
             true => State::Applied,
             false => State::Finished,
         };
-        let its_rows: Vec<_> = parts.iter().map(|part| part.row.clone()).collect();
-        let rows = if is_own || failure.is_some() { &outcome.rows } else { &its_rows };
-        let list = Earlier::of(&comment, &self.job.files).list_with(rows);
+
+        let mut listed = rows.clone();
+        if !is_own && failure.is_none() {
+            listed.retain(|row| {
+                row.reverted.is_some() || parts.iter().any(|part| part.row.file == row.file)
+            });
+        }
+        let reverted = self.no_longer_applied(number, &comment, &rows);
+        let list = Earlier::of(&comment, &self.job.files, &reverted).list_with(&listed);
         let text = self.result(failure, &list, &outside);
+
         // Whoever repeats a run that has failed elsewhere does not mean to resume this rollout.
         let has_stopped_here = parts.iter().any(|it| matches!(it.row.verdict, Verdict::Stop(_)));
         let may_resume = has_stopped_here || (is_own && failure.is_some());
-        let mut update = Update { stop, may_resume, ..self.update(number, state, text) };
+        let mut update = Update {
+            stop,
+            may_resume,
+            is_held: self.is_held_by_revert(number),
+            unchanged: reverted,
+            ..self.update(number, state, text)
+        };
         for Part { row, path, is_newly_used_up } in parts {
             let positions = match row.verdict {
-                Verdict::Done if row.has_applied() => &mut update.applied,
+                Verdict::Done if row.has_received_change() => &mut update.applied,
                 Verdict::Done => &mut update.unchanged,
                 _ if is_newly_used_up => &mut update.used_up,
                 _ => continue,
@@ -124,6 +142,38 @@ impl Run<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The job's rows for one pull request's comment. A revert counts once it has reached its cluster.
+    fn rows_for(&self, number: u64, outcome: &Outcome) -> Vec<Row> {
+        let mut rows = outcome.rows.clone();
+        for (index, extent) in self.reverts.get(&number).into_iter().flatten() {
+            if let Some(row) = rows.get_mut(*index)
+                && (row.has_applied() || (row.verdict.is_settled() && !row.differs))
+            {
+                row.reverted = Some(*extent);
+            }
+        }
+        rows
+    }
+
+    /// The positions of the clusters that a comment calls applied, and whose change was reverted since.
+    fn no_longer_applied(&self, number: u64, comment: &Comment, rows: &[Row]) -> BTreeSet<usize> {
+        let reverted =
+            self.rollout.stages.iter().zip(rows).filter(|(_, row)| row.reverted.is_some());
+        let positions: BTreeSet<_> = reverted
+            .filter_map(|(stage, _)| self.reviews.position_in(comment, number, stage.file))
+            .collect();
+        &positions & &comment.applied(&self.job.files)
+    }
+
+    /// Whether the job stopped because this pull request's change was reverted in an earlier cluster.
+    fn is_held_by_revert(&self, number: u64) -> bool {
+        let Some((index, Cause::Reverted)) = self.rollout.stop else { return false };
+        let stage = self.rollout.stages.get(index);
+        stage.is_some_and(|stage| {
+            stage.target.held_reviews().any(|review| review.request == Some(number))
+        })
     }
 
     /// Another job may have written its own result meanwhile. A new comment has no id.
@@ -148,6 +198,7 @@ impl Run<'_> {
             used_up,
             stop,
             may_resume,
+            is_held: false,
             leaves_clusters,
             text,
         }
@@ -186,8 +237,8 @@ struct Earlier {
 }
 
 impl Earlier {
-    fn of(comment: &Comment, job: &str) -> Self {
-        let positions = comment.applied(job);
+    fn of(comment: &Comment, job: &str, reverted: &BTreeSet<usize>) -> Self {
+        let positions = &comment.applied(job) - reverted;
         let applied =
             comment.files().filter(|(at, _)| positions.contains(at)).map(|(_, file)| file);
         let applied: Vec<_> = applied.collect();

@@ -9,7 +9,7 @@ use crate::cli::args::Format;
 use crate::cli::ci::merge::Run;
 use crate::cli::ci::other_jobs::waiting_files;
 use crate::cli::console::Console;
-use crate::report::rollout::{Row, alert, list, span, spans, warnings};
+use crate::report::rollout::{IF_CLUSTER_IS_DOWN, Row, alert, list, span, spans, warnings};
 use crate::rollout::decision::{Cause, Need, Review, Verdict};
 use crate::rollout::markers::OUTSIDE;
 use crate::rollout::stop::JobEnd;
@@ -64,7 +64,12 @@ impl Run<'_> {
                 if cause == Cause::Outdated {
                     end = JobEnd::HandedOver;
                 }
-                self.next_step(stage, cause, exit)
+                let next_step = self.next_step(stage, cause, exit);
+                if self.may_be_held_by_outage(stage, cause) {
+                    format!("{next_step} {IF_CLUSTER_IS_DOWN}.")
+                } else {
+                    next_step
+                }
             }
             (None, None) => {
                 return Outcome {
@@ -124,11 +129,35 @@ impl Run<'_> {
         alert(kind, &paragraphs)
     }
 
-    /// `rerun` is the only way in a workflow that nobody can start.
+    /// Builds the hint for resuming a rollout. Offers only `rerun` if the workflow has no manual trigger, or if starting
+    /// it would also release a reverted change.
     pub(super) fn how_to_resume(&self, rerun: &str) -> String {
         match &self.job.how_to_resume {
-            Some(how) => format!("resume the rollout: {how}, or {rerun}"),
-            None => format!("resume the rollout: {rerun}"),
+            Some(how) if !self.has_unreported_revert() => {
+                format!("resume the rollout: {how}, or {rerun}")
+            }
+            _ => format!("resume the rollout: {rerun}"),
+        }
+    }
+
+    /// Whether a reverted change may still wait for a cluster, and the job has not stopped for that reason.
+    fn has_unreported_revert(&self) -> bool {
+        if matches!(self.rollout.stop, Some((_, Cause::Reverted))) {
+            return false;
+        }
+        let mut held = self.rollout.stages.iter().flat_map(|stage| stage.target.held_reviews());
+        held.next().is_some() || !self.reverts.is_empty()
+    }
+
+    /// Whether the cluster at which the job stopped may be down. A failed apply may have taken it down since the plan.
+    fn may_be_held_by_outage(&self, stage: &Stage<'_>, cause: Cause) -> bool {
+        match cause {
+            Cause::Outdated | Cause::Reverted => false,
+            Cause::Failed => {
+                self.rollout.verdicts().contains(&Verdict::Wait)
+                    || !self.left_to_other_jobs().is_empty()
+            }
+            _ => stage.may_be_down(),
         }
     }
 
@@ -152,6 +181,10 @@ impl Run<'_> {
             Cause::Unreviewed => format!(
                 "A comment counts only if {} wrote it for the last commit of a {noun}, before the merge. {manual}",
                 span(&self.job.account)
+            ),
+            Cause::Reverted => format!(
+                "{} To cancel the change, revert it in the remaining clusters too. To apply it anyway, {resume}.",
+                self.describe_reverts(stage)
             ),
             Cause::Changed | Cause::Undone => manual,
             Cause::Failed if exit == Exit::Stale => manual,
@@ -179,6 +212,16 @@ impl Run<'_> {
                 )
             }
         }
+    }
+
+    /// Says which of a cluster's pending changes were reverted, and where.
+    fn describe_reverts(&self, stage: &Stage<'_>) -> String {
+        let sentences = stage.target.held_reviews().filter_map(|review| {
+            let (number, file) = (review.request?, span(review.held_by_revert_in.as_ref()?));
+            let sign = &self.job.sign;
+            Some(format!("The change of {sign}{number} needs a manual decision, because it was reverted in {file}."))
+        });
+        sentences.collect::<Vec<_>>().join(" ")
     }
 
     /// The newer run may be over, and does not continue a stopped rollout by itself.
