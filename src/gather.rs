@@ -1,6 +1,7 @@
 //! Gathers the evidence that a plan is made from. `plan/make.rs` then judges it, without any I/O.
 
 pub(crate) mod look;
+mod outage;
 pub(crate) mod planning;
 pub(crate) mod remains;
 pub(crate) mod status;
@@ -83,6 +84,7 @@ pub(crate) async fn recording(
         settings: given,
         originals,
         local_settings: wanted.map(|file| local_settings(file, &live)).unwrap_or_default(),
+        unfinished_starts: unfinished_starts(cluster, &live).await,
         out_of_service: if has_hook(Hook::AfterStart) {
             out_of_service::read(cluster, &live).await
         } else {
@@ -124,6 +126,23 @@ fn local_settings(
         }
     }
     all
+}
+
+/// The members that an unfinished change has started. A healthy cluster whose last apply has finished is not asked.
+async fn unfinished_starts(cluster: &impl Etcd, live: &Observation) -> BTreeMap<MemberId, String> {
+    let mut starts = BTreeMap::new();
+    let is_healthy = live.down().next().is_none();
+    if live.last_apply.as_ref().is_none_or(|last| last.finished && is_healthy) {
+        return starts;
+    }
+
+    let Ok(Some(change)) = last_apply::change(cluster, live).await else { return starts };
+    for member in &live.members {
+        if let Some(start) = change.unfinished_start(member) {
+            starts.insert(member.id, start.topology.clone());
+        }
+    }
+    starts
 }
 
 /// No member answers while the only voter is down for a move. The last observation is then read from its new host.

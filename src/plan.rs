@@ -43,6 +43,7 @@ pub(crate) mod purpose;
 mod quotas;
 pub(crate) mod reboots;
 pub(crate) mod recovery;
+pub(crate) mod repairs;
 pub(crate) mod request;
 mod restart_outage;
 pub mod saved;

@@ -12,6 +12,7 @@ use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::op::{Channel, Op};
+use crate::cluster::survey::DiskState;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::v2;
 use crate::gather::look::look_past_silence;
@@ -44,6 +45,8 @@ pub enum PlanAge {
 pub struct DisksAtStart {
     /// These members are not serving, so the run expects no answer from them.
     pub down: BTreeSet<Name>,
+    /// Those of them that keep crashing, and may be up for a moment before their start.
+    pub crashing: BTreeSet<Name>,
     /// The end of the longest log. A record with a higher index was written after the outage.
     pub last_index: Option<u64>,
     /// The data that comes back is known to have no alarm, so one that shows later is new.
@@ -134,13 +137,25 @@ async fn check_disks_and_upload(
         .cloned()
         .collect();
     notices.warn(remains.unchecked(&plan.topology, &lost, what).as_slice());
-    check_disks(plan, remains.disks())?;
+
+    let mut crashing = remains.hosts.crashing.clone();
+    crashing.retain(|name| plan.revives(name));
+    let mut disks = remains.disks();
+    for name in &crashing {
+        // Its log grows whenever it is up, like that of a running member.
+        if let Some(Some(disk)) = disks.get_mut(name) {
+            disk.state = DiskState::Runs;
+        }
+    }
+    check_disks(plan, disks)?;
+
     let found = || remains.inspections.values().flatten();
     let last_index = found().map(|it| it.disk.log.last).max();
     let has_no_alarm = last_index.is_some()
         && !plan.awaits_backup(&plan.base)
         && found().all(|it| it.database.db_size.is_some() && !it.database.has_alarm);
-    let disks = DisksAtStart { down: remains.down().collect(), last_index, has_no_alarm };
+    let down = remains.down().chain(crashing.iter().cloned()).collect();
+    let disks = DisksAtStart { down, crashing, last_index, has_no_alarm };
     let mut seen = Recording::from(plan.base.clone());
     add_disks(&mut seen.evidence.remains, remains);
     seen.evidence.quotas_on_hosts = hosts.next_quotas();

@@ -94,6 +94,14 @@ pub async fn run_session<B: Backend>(
     let etcd = Arc::clone(backend.etcd());
     let seen = assumed_health::before_first_answer(plan, &flags.disks.down);
     let finished_at = backend.finished_at().map(str::to_owned);
+
+    // The hosts of a saved plan were read again, and a loop may have ended since it was made.
+    let checked = backend.hosts().checked();
+    let mut crashing = flags.disks.crashing.clone();
+    if let Some(sites) = checked.as_ref().map(|checked| &checked.sites).or(plan.sites()) {
+        crashing.extend(plan.crashing_members(sites));
+    }
+
     let mut session = Session {
         plan,
         flags,
@@ -109,13 +117,13 @@ pub async fn run_session<B: Backend>(
         etcd,
         backend,
         operator,
-        progress: Progress { finished_at, ..Progress::new(plan, seen) },
+        progress: Progress { finished_at, crashing, ..Progress::new(plan, seen) },
         chores: ChoreState { prepared: Prepared::new(flags.skips_hashes), ..ChoreState::default() },
         record: RecordState::default(),
         history: History::default(),
     };
     session.chores.api_servers.known = session.backend.hosts().control_plane();
-    let shown = plan.as_checked(Vec::new(), session.backend.hosts().checked());
+    let shown = plan.as_checked(Vec::new(), checked);
     session.chores.changed.canaries = shown.canaries().into_iter().cloned().collect();
     let result = Box::pin(session.run(options)).await;
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;

@@ -4,6 +4,7 @@ mod traces;
 mod ways;
 
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::Check;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
@@ -92,8 +93,9 @@ impl Traces<'_> {
                 finding.detail(format!("{trouble}: fix that first, then check the status again")),
             );
         }
-        self.withdraw_hints(findings);
         self.add_ways(&mut finding);
+        mark_planned(&mut finding, findings);
+        self.withdraw_hints(findings);
         findings.insert(0, finding);
     }
 
@@ -186,5 +188,16 @@ impl Traces<'_> {
             self.down().filter(|it| base.iter().all(|base| base.down().all(|id| id != it.id)));
         let other = down.find(|it| !self.explains(&self.name(it)) && !self.is_running())?;
         Some(format!("{other} is down"))
+    }
+}
+
+/// Marks each hint as planned whose command the planner has accepted for one of the `others`.
+fn mark_planned(finding: &mut Finding, others: &[Finding]) {
+    for help in &mut finding.help {
+        let hint = help.hint();
+        let mut known = others.iter().flat_map(Finding::hints);
+        if known.any(|other| other.check == Check::Planned && other.step == hint.step) {
+            *help = hint.planned().into();
+        }
     }
 }

@@ -31,6 +31,8 @@ pub(crate) struct HostStates {
     pub supervised: BTreeSet<Name>,
     /// The members whose etcd runs, but whose hosts can connect to none of the peers that their disks list.
     pub cut_off: BTreeSet<Name>,
+    /// The members that have just crashed, and that their supervisor restarts. They may be up at any moment.
+    pub crashing: BTreeSet<Name>,
     /// The quota in the settings of each host that has data.
     pub quotas: BTreeMap<Name, Size>,
     /// The settings on each host, with their originals. The `process` driver has these too.
@@ -55,6 +57,16 @@ impl DiskInspections {
     /// Notes that the host of a member does not answer, as the driver `ssh` sees it.
     pub fn add_unreachable(&mut self, member: Name) {
         self.hosts.unreachable.insert(member);
+    }
+
+    /// Notes that a supervisor may start a member, as the `ssh` driver sees it.
+    pub fn add_supervised(&mut self, member: Name) {
+        self.hosts.supervised.insert(member);
+    }
+
+    /// Notes that a member keeps crashing, as the `ssh` driver sees it.
+    pub fn add_crashing(&mut self, member: Name) {
+        self.hosts.crashing.insert(member);
     }
 
     pub(crate) fn disks(&self) -> BTreeMap<Name, Option<Disk>> {

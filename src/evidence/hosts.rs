@@ -105,6 +105,11 @@ impl Sites {
     pub(crate) fn of_member(&self, id: MemberId) -> Option<&Site> {
         self.0.iter().find(|site| site.member_id == Some(id))
     }
+
+    /// The facts of a member's host, if it was read.
+    pub(crate) fn facts_of_member(&self, id: MemberId) -> Option<&HostFacts> {
+        self.of_member(id)?.facts().ok()
+    }
 }
 
 impl Site {

@@ -70,6 +70,9 @@ pub struct Evidence {
     /// With the `process` driver: the settings of each member on this machine.
     #[serde(skip)]
     pub(crate) local_settings: BTreeMap<MemberId, HostSettings>,
+    /// The members that an unfinished change has started, each with the digest of the topology that it was given.
+    #[serde(rename = "unfinishedStarts", skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) unfinished_starts: BTreeMap<MemberId, String>,
     /// Why the record of the last apply and of the settings is missing, if it could not be read.
     #[serde(rename = "unreadKeys", skip_serializing_if = "Option::is_none")]
     pub(crate) unread_keys: Option<UnreadKeys>,

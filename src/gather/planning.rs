@@ -1,5 +1,6 @@
 //! Plans for a live cluster: gathers the evidence that the request needs, and gives it to the planner.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::backend::{Etcd, HostOperations};
@@ -8,15 +9,19 @@ use crate::base::help::{Flag, Hint, Remedy, Verb};
 use crate::base::json;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::evidence::hosts::{HostFacts, Sites};
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::RecoveryEvidence;
+use crate::evidence::settings_record::SettingsBase;
 use crate::gather::look::is_no_answer;
 use crate::gather::remains::survey;
-use crate::gather::{self, TopologyFile};
+use crate::gather::{self, TopologyFile, outage};
 use crate::plan::advice::make_with_advice;
+use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
 use crate::plan::make::make;
 use crate::plan::recovery::stopped_members;
+use crate::plan::repairs;
 use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::topology::Topology;
 
@@ -31,8 +36,71 @@ pub struct EvidenceFlags {
     pub skips_hashes: bool,
 }
 
+impl EvidenceFlags {
+    /// Whether all hosts are read before the first plan is made.
+    fn reads_hosts(self, request: &Request) -> bool {
+        self.checks_hosts
+            || request.refreshes
+            || request.change().is_some_and(|it| it.sync_settings)
+    }
+}
+
 /// Gathers the evidence for a request, and plans.
 pub async fn plan_live(
+    topology: &Topology,
+    request: &Request,
+    mut flags: EvidenceFlags,
+    cluster: &impl Etcd,
+    hosts: &mut impl HostOperations,
+) -> Result<Document, Vec<Finding>> {
+    let mut made = Box::pin(gather_and_plan(topology, request, flags, cluster, hosts)).await;
+    if !flags.is_for_apply {
+        return made;
+    }
+
+    if let Ok(plan) = &made
+        && !flags.reads_hosts(request)
+        && has_missed_crashes(plan, request, hosts).await
+    {
+        flags.checks_hosts = true;
+        made = Box::pin(gather_and_plan(topology, request, flags, cluster, hosts)).await;
+    }
+
+    // The command that ends an outage is advised only once its own plan is accepted.
+    let Some(start) = outage::request_to_start(&made, topology, request) else { return made };
+    match Box::pin(gather_and_plan(topology, &start, flags, cluster, hosts)).await {
+        Ok(plan) if plan.applyable && plan.is_recovery() => outage::advise_start(made),
+        Ok(_) | Err(_) => made,
+    }
+}
+
+/// Whether the hosts show crashes that a plan without their facts did not know of.
+async fn has_missed_crashes(
+    plan: &Document,
+    request: &Request,
+    hosts: &impl HostOperations,
+) -> bool {
+    let Some(change) = request.change() else { return false };
+    // A start during an outage has inspected the hosts for itself.
+    let is_start = plan.applyable && plan.is_recovery() && !change.members.restart.is_empty();
+    let restarts = plan.changes.iter().any(|change| change.kind == ChangeKind::Restart);
+    if is_start || !restarts {
+        return false;
+    }
+
+    let has_crashes =
+        |sites: &Sites| sites.0.iter().any(|site| site.facts().is_ok_and(HostFacts::has_crashed));
+    if let Some(sites) = plan.sites() {
+        return has_crashes(sites);
+    }
+
+    // The hosts of a refused plan were not checked.
+    !plan.applyable
+        && hosts.facts(&plan.base, &SettingsBase::default()).await.iter().any(has_crashes)
+}
+
+/// One round of gathering evidence and planning from it.
+async fn gather_and_plan(
     topology: &Topology,
     request: &Request,
     flags: EvidenceFlags,
@@ -48,7 +116,7 @@ pub async fn plan_live(
     if request.refreshes && !probes_hosts {
         return Err(needs_ssh("--refresh").into());
     }
-    let reads_hosts = flags.checks_hosts || syncs_settings || request.refreshes;
+    let reads_hosts = flags.reads_hosts(request);
     if reads_hosts {
         hosts.log_in_ahead().await;
     }
@@ -75,6 +143,14 @@ pub async fn plan_live(
             add_remains(&mut seen, topology, cluster, hosts).await?;
             // Without any data, the silence itself is the likelier problem.
             if seen.evidence.remains.survey.disks().next().is_none() {
+                if !flags.is_for_apply
+                    && let Some(hint) = outage::hint_for_unread_disks(&seen, topology, request)
+                {
+                    return outage::with_first_hint(
+                        Err([why, seen.evidence.checks].concat()),
+                        hint,
+                    );
+                }
                 let help = "if the members are on other hosts, write them into the file until the cluster is back";
                 return Err([before_recovery(why, &Hint::new(help)), seen.evidence.checks].concat());
             }
@@ -99,18 +175,60 @@ pub async fn plan_live(
     if reads_hosts && seen.evidence.remains.survey.disks.is_empty() && !seen.live.members.is_empty()
     {
         seen.evidence.hosts = gather::host_facts(hosts, &seen).await;
+
+        // A quorum that comes and goes with a crash loop is an outage too.
+        if let Cow::Owned(down) = repairs::with_crash_loops_down(topology, &seen, request)
+            && stopped_members::asked_for(request, &down.live).is_some()
+        {
+            seen = down;
+            seen.evidence.hosts = None;
+            add_remains(&mut seen, topology, cluster, hosts).await?;
+        }
     }
-    let plan = make_with_advice(topology, &seen, request);
-    let has_checks = plan.needs_run() || (flags.checks_hosts && !probes_hosts);
-    if !plan.applyable || !has_checks || !(reads_hosts || flags.is_for_apply) {
+
+    let plan = plan_and_check(topology, seen.clone(), request, flags, hosts).await;
+    if plan.applyable {
         return Ok(plan);
     }
+    if !flags.is_for_apply
+        && let Some(hint) = outage::hint_for_unread_disks(&seen, topology, request)
+    {
+        return outage::with_first_hint(Ok(plan), hint);
+    }
+
+    // The checks may have refused a host that the repair alone does not need.
+    if let Some(repair) = repairs::only_repairs(topology, &plan.base, request)
+        && plan.steps.len() > 1
+    {
+        let repair = plan_and_check(topology, seen, &repair, flags, hosts).await;
+        if repair.applyable {
+            return Ok(repair);
+        }
+    }
+    Ok(plan)
+}
+
+/// Makes a plan and, if the flags ask for that, checks the hosts of its steps.
+async fn plan_and_check(
+    topology: &Topology,
+    mut seen: Recording,
+    request: &Request,
+    flags: EvidenceFlags,
+    hosts: &mut impl HostOperations,
+) -> Document {
+    let plan = make_with_advice(topology, &seen, request);
+    let lacks_probes = flags.checks_hosts && !topology.driver.capabilities().probes_hosts;
+    let has_checks = plan.needs_run() || lacks_probes;
+    if !plan.applyable || !has_checks || !(flags.reads_hosts(request) || flags.is_for_apply) {
+        return plan;
+    }
+
     add_checks(&mut seen, &plan, hosts).await;
-    if flags.checks_hosts && !probes_hosts {
+    if lacks_probes {
         let message = "settings, free space, ports and certificates were not checked: that needs the `ssh` driver";
         seen.evidence.checks.push(Finding::warning("W0510", message));
     }
-    Ok(make_with_advice(topology, &seen, request))
+    make_with_advice(topology, &seen, request)
 }
 
 /// The checks of the steps need a first plan. Their result is evidence for the final one.

@@ -40,6 +40,7 @@ pub(super) fn collect(
         all.hosts.supervised.extend(states.supervised);
         all.hosts.cut_off.extend(states.cut_off);
         all.hosts.settings.extend(states.settings);
+        all.hosts.crashing.extend(states.crashing);
         all.hosts.quotas.extend(states.quotas);
         all.hosts.api_servers.extend(states.api_servers);
         all.hosts.awaiting_kubeadm.extend(states.awaiting_kubeadm);

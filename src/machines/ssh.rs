@@ -198,6 +198,7 @@ impl SshDriver {
         let mut probed = Box::pin(Probed::find(&self.client, target, template)).await?;
         // The listeners were planned with these addresses.
         probed.facts.resolved = found.map(|found| found.resolved.clone()).unwrap_or_default();
+        probed.facts.crash_history = found.and_then(|found| found.crash_history.clone());
         Ok(probed)
     }
 }

@@ -20,6 +20,7 @@ use crate::plan::draft::Draft;
 use crate::plan::make::make;
 use crate::plan::purpose::Purpose;
 use crate::plan::recovery::stopped_members;
+use crate::plan::repairs;
 use crate::plan::request::{Request, Task};
 use crate::topology::Topology;
 
@@ -42,17 +43,37 @@ pub(crate) struct Advisor<'a> {
 
 /// [`make`], for a plan whose findings a person reads.
 pub fn make_with_advice(topology: &Topology, seen: &Recording, request: &Request) -> Document {
+    // A diagnosis calls `make` for a cluster whose crashes it assumes to be over, so this is not done there.
+    let seen = &*repairs::with_crash_loops_down(topology, seen, request);
     let plan = make(topology, seen, request);
     if plan.applyable || matches!(request.task, Task::Bootstrap | Task::Destroy) {
         return plan;
     }
     let mut draft = Draft::of(plan);
-    Advisor { topology, seen, request, is_refused: true }
-        .check(&mut draft.plan.findings, is_refusal);
+    let advisor = Advisor { topology, seen, request, is_refused: true };
+    advisor.check(&mut draft.plan.findings, is_refusal);
+    repairs::add_hint(&mut draft, seen, request, |command| advisor.obstacles(command).is_empty());
     draft.seal()
 }
 
 impl Document {
+    /// This plan of a cluster without a quorum, with a hint that comes before all others.
+    pub(crate) fn with_way_to_quorum(self, hint: Hint) -> Self {
+        let mut draft = Draft::of(self);
+        let says_so = draft.findings.iter().any(|it| code::NO_QUORUM.contains(&&*it.code));
+        if draft.applyable && !says_so {
+            let lost = draft.base_model().lost_quorum();
+            draft.add(lost.map(Finding::into_warning));
+        }
+
+        // A lost quorum is shown first, and then the refusals.
+        let rank = |it: &&mut Finding| (!code::NO_QUORUM.contains(&&*it.code), !is_refusal(it));
+        if let Some(first) = draft.plan.findings.iter_mut().min_by_key(rank) {
+            first.help.insert(0, hint.into());
+        }
+        draft.seal()
+    }
+
     /// Checks the helps of the errors that an apply of this plan has met in the `live` cluster.
     pub(crate) fn check_advice(&self, live: &Observation, findings: &mut [Finding]) {
         // Any other plan replaces the cluster that a help would be planned for.

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::quorum::Standing;
 use crate::evidence::hosts::{DataState, Owner};
 use crate::evidence::links::{BrokenLink, stand_in};
 use crate::evidence::recording::Recording;
@@ -47,6 +48,32 @@ pub(crate) fn dead_members_to_move<'a>(
             && !member.is_silent()
             && live.standing().has_quorum()
     })
+}
+
+/// Counts members in a crash loop as dead, even while they are up. A quorum that needs them counts as lost.
+pub(super) fn dead_if_crashing(live: &mut Observation, crashing: &BTreeSet<MemberId>) {
+    if crashing.is_empty() {
+        return;
+    }
+
+    for member in live.members.iter_mut().filter(|member| crashing.contains(&member.id)) {
+        (member.health, member.connected) = (Health::Dead, false);
+        member.reason = Some("it keeps crashing".into());
+    }
+
+    let running = live.voters().filter(|voter| voter.health.may_run()).count();
+    if (Standing { healthy: running, ..live.standing() }).has_quorum() {
+        return;
+    }
+
+    live.leader = None;
+    live.disturbances.remove(&Disturbance::Election);
+    for member in &mut live.members {
+        if matches!(member.health, Health::Healthy | Health::Isolated) {
+            let is_voter = member.role == Role::Voter;
+            member.health = if is_voter { Health::Leaderless } else { Health::Behind };
+        }
+    }
 }
 
 /// A member that lags counts as healthy in a plan, because the run waits until it has caught up.

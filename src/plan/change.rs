@@ -28,6 +28,8 @@ pub(super) struct Restarts<'a> {
     pub drifted: &'a BTreeSet<Name>,
     /// Where the hook `install` must run again.
     pub untried: &'a Installs,
+    /// The members that restart before the others, in their order.
+    pub first: &'a [Name],
 }
 
 /// Finds each member's change, and the safest order of their steps.
@@ -90,7 +92,7 @@ fn steps_of_members(
     broken_links.retain(|ends| !ends.iter().any(is_readdressed));
     let evidence =
         NamedEvidence { broken_links, overload: seen.live.overload(), ..draft.planned_evidence() };
-    let mut graph = what_comes_first::required(draft)?;
+    let mut graph = what_comes_first::with_first_restarts(draft, restarts.first)?;
     if first == Some(Op::CancelDowngrade) {
         downgrade::reinstall_first(&mut graph, restarts.untried);
     }

@@ -19,6 +19,7 @@ use crate::evidence::secret_values::WITHHELD;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
+use crate::topology::Topology;
 
 impl Document {
     /// The id for `apply --expect`. A refused plan has none, and neither has a plan of an earlier release.
@@ -68,7 +69,7 @@ impl Document {
         let steps = self.steps.iter().filter_map(effect);
         Scope {
             cluster: (self.purpose() != Purpose::Bootstrap).then_some(self.base.cluster_id),
-            file: sha256(json::write(&(&self.topology, &self.extras_digest)).as_bytes()),
+            file: file_digest(&self.topology, self.extras_digest.as_deref()),
             effects: steps.chain(self.effects_of_starts()).chain(self.permissions()).collect(),
             min_can_lose: self.summary.min_can_lose,
             old_values: self.old_values(),
@@ -83,7 +84,7 @@ impl Document {
         started_now: &BTreeSet<MemberId>,
         finished: bool,
     ) -> Option<LastChange> {
-        if self.purpose() != Purpose::Change || self.leaves_file_out() {
+        if self.purpose() != Purpose::Change || self.leaves_file_out() || self.only_repairs() {
             return earlier.cloned();
         }
         let topology = self.scope().file;
@@ -186,6 +187,11 @@ impl Document {
         all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
         all
     }
+}
+
+/// The digest of a topology file, as a change id and the cluster's record have it.
+pub(super) fn file_digest(topology: &Topology, extras_digest: Option<&str>) -> String {
+    sha256(json::write(&(topology, extras_digest)).as_bytes())
 }
 
 /// A member that loses something is named by its id, because a new member may take its name. A step for the whole

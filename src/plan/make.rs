@@ -23,13 +23,26 @@ use crate::plan::recovery::{Means, stopped_members};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
     api_servers, bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence,
-    failed_joins, hooks, install_hook, less_tls, preflight, recovery, restart_outage, upgrade,
-    warnings,
+    failed_joins, hooks, install_hook, less_tls, preflight, recovery, repairs, restart_outage,
+    upgrade, warnings,
 };
 use crate::topology::{Hook, Topology};
 
 /// Makes a plan. If no safe plan exists, its findings say why.
 pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Document {
+    let plan = make_with_drift(topology, seen, request);
+    if plan.applyable {
+        return plan;
+    }
+
+    // Settings that the other members cannot get now must not keep a member down.
+    let Some(repair) = repairs::only_repairs(topology, &seen.live, request) else { return plan };
+    let repair = make_with_drift(topology, seen, &repair);
+    if repair.applyable { repair } else { plan }
+}
+
+/// Makes a plan that corrects as much drift as it can.
+fn make_with_drift(topology: &Topology, seen: &Recording, request: &Request) -> Document {
     let record = recorded::record(topology, seen, request).unwrap_or_default();
     let sync = SettingsSync::new(topology, seen, &record, request);
     let with_drift_of = |members: BTreeSet<Name>| {
@@ -89,20 +102,26 @@ fn find_steps(
 ) -> Result<(), Vec<Finding>> {
     recorded::add_record(draft, seen, request);
     if let Some(asked) = stopped {
-        return stopped_members::plan(draft, &seen.evidence.remains, asked);
+        let reverted = repairs::reverted(draft, seen, request);
+        return stopped_members::plan(draft, &seen.evidence.remains, asked, &reverted);
     }
     // `--destroy` copies and deletes no data, so it need not know which member's data is right.
     if !matches!(request.task, Task::Destroy) {
         divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
     }
     cluster_identity::check(draft, &request.task)?;
-    let drifted = &recorded::drifted(draft, seen, request, sync)?;
+    let mut drifted = recorded::drifted(draft, seen, request, sync)?;
     let Proposal { purpose, steps, warnings } = match &request.task {
         Task::Change(asked) => {
             let has_hook = request.hooks.program(Hook::Install).is_some();
             let none = Installs::default();
             let untried = if has_hook { &seen.evidence.installs } else { &none };
-            change::propose(draft, seen, asked, Restarts { drifted, untried })?
+            if asked.only_repairs {
+                draft.add(repairs::postponed(&(&drifted - &asked.members.restart)));
+                drifted.clear();
+            }
+            let first = &repairs::first_to_restart(&draft.topology, seen, request);
+            change::propose(draft, seen, asked, Restarts { drifted: &drifted, untried, first })?
         }
         Task::Upkeep(asked) => defragment_and_compact::propose(draft, &seen.evidence, asked)?,
         Task::Bootstrap => bootstrap::propose(draft)?,
@@ -145,6 +164,7 @@ fn add_notices(
     if draft.purpose() != Purpose::Recovery {
         draft.add(notice);
     }
+    draft.add(repairs::crash_loop_warnings(draft, seen));
     draft.add(recorded::left_out(draft));
     // With `policy.syncSettings`, a refusal has said so.
     if !request.syncs_settings || request.change().is_none() {

@@ -30,7 +30,7 @@ pub(super) fn joins(
     let alone = LiveMember { health: Health::Healthy, ..as_member(first, id) };
     let cluster = Observation { leader: Some(id), members: vec![alone], ..Observation::default() };
     let mut draft = Draft::new(&topology, &cluster, &Request::default());
-    let none = Restarts { drifted: &BTreeSet::new(), untried: &Installs::default() };
+    let none = Restarts { drifted: &BTreeSet::new(), untried: &Installs::default(), first: &[] };
     let mut steps =
         change::propose(&mut draft, &cluster.into(), &ChangeRequest::default(), none)?.steps;
     draft.set_steps(Purpose::Change, steps.clone())?;

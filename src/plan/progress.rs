@@ -16,6 +16,8 @@ mod repeated_replace;
 mod resume_at_step;
 pub(crate) mod stale;
 
+use std::collections::BTreeSet;
+
 use done::restarts::Restarts;
 
 use crate::base::finding::{Finding, code};
@@ -47,13 +49,23 @@ pub struct Progress<'p> {
     pub finished_upkeep: Vec<Action>,
     /// When an earlier run has finished the plan, if its journal says so.
     pub finished_at: Option<String>,
+    /// The members in a crash loop. Each counts as down until it is started.
+    pub crashing: BTreeSet<Name>,
 }
 
 impl<'p> Progress<'p> {
     /// A run that has done nothing yet, and assumes the cluster to be as `seen`.
     pub fn new(plan: &'p Document, seen: Observation) -> Self {
         let (done, restarts, finished_upkeep) = Default::default();
-        Self { plan, seen, done, restarts, finished_upkeep, finished_at: None }
+        Self {
+            plan,
+            seen,
+            done,
+            restarts,
+            finished_upkeep,
+            finished_at: None,
+            crashing: BTreeSet::new(),
+        }
     }
 
     /// Takes over the restarts that an earlier run of the same change has recorded.
@@ -77,6 +89,7 @@ impl<'p> Progress<'p> {
         if silence.is_some() {
             assumed_health::after_silence(&mut self.seen);
         }
+        self.count_crashing_as_down();
         // A copy is permanently outdated once its member has run again on the old host.
         let is_kept = |action: &Action| {
             !matches!(action.op(), Op::MoveData { .. }) || self.still_holds(action)
@@ -98,6 +111,22 @@ impl<'p> Progress<'p> {
         }
         self.restarts.note_done(&cluster, self.plan, &self.seen, &self.done);
         Ok(cluster)
+    }
+
+    /// Marks the members in a crash loop as dead in the last observation, unless they have been started since.
+    fn count_crashing_as_down(&mut self) {
+        let mut down = BTreeSet::new();
+        for name in self.crashing.iter().filter(|name| !self.has_done(name, Op::starts)) {
+            let members = self.seen.members.iter().filter(|it| self.plan.name(it) == *name);
+            down.extend(members.map(|member| member.id));
+        }
+
+        // If a sound member has failed since a change was planned, the rules must protect what quorum is left.
+        let others = self.seen.voters().filter(|it| it.health.may_run() && !down.contains(&it.id));
+        let without_them = Standing { healthy: others.count(), ..self.seen.standing() };
+        if self.plan.is_recovery() || without_them.has_quorum() {
+            assumed_health::dead_if_crashing(&mut self.seen, &down);
+        }
     }
 }
 

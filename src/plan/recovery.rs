@@ -41,8 +41,8 @@ use warnings::who_was_a_member;
 pub(super) enum Means<'a> {
     /// `recover`, with or without `--in-place`.
     Any { in_place: bool },
-    /// `--restart`, which only starts those of these members that are stopped.
-    Start(&'a BTreeSet<Name>),
+    /// `--restart`, which starts the `named` members that are stopped, and then restarts those that are `reverted`.
+    Start { named: &'a BTreeSet<Name>, reverted: &'a BTreeSet<Name> },
 }
 
 /// Restarts the old cluster if enough of it is left, and restores a new one otherwise.
@@ -73,7 +73,9 @@ pub(super) fn propose(
     draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
 
     let mut proposal = match means {
-        Means::Start(named) => stopped_members::propose(draft, &roster, named)?,
+        Means::Start { named, reverted } => {
+            stopped_members::propose(draft, &roster, named, reverted)?
+        }
         Means::Any { in_place } => match restart::quorum(&roster, |_| true) {
             Some(members) if survey.backup.is_none() => {
                 restart::propose(draft, &roster, &members, |_| true)?

@@ -82,6 +82,10 @@ pub struct ChangeRequest {
     /// While the plan of an interrupted apply is made again: the members that it restarts. The hosts have changed since,
     /// and cannot show which those were.
     pub begun_restarts: Option<BTreeSet<Name>>,
+    /// Likewise: the members in the order of that apply's steps.
+    pub begun_order: Vec<Name>,
+    /// The whole change was refused, so only the members named by `--restart` get the file's settings.
+    pub only_repairs: bool,
 }
 
 /// `--defragment` or `--free-space`.

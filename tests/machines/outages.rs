@@ -3,7 +3,7 @@
 use crate::bed::run;
 use crate::cluster::{process, voters};
 use crate::layouts::Layout;
-use crate::operator::{self, apply};
+use crate::operator::{self, apply, plan};
 
 pub(crate) fn story(layout: &Layout) {
     operator::adopt();
@@ -21,6 +21,8 @@ pub(crate) fn story(layout: &Layout) {
     run(3, "systemctl disable etcd");
     apply("--restart all", 3).mentions(&["disabled", "etcdplan recover"]);
     run(3, "systemctl enable etcd");
+    apply("", 1).mentions(&["start the stopped members", "etcdplan apply -f"]);
+    plan("--restart all", 1).mentions(&["uploads the helper", "etcdplan apply -f"]);
     apply("--restart all", 0);
 
     println!("== a stopped member is replaced");

@@ -28,6 +28,7 @@ mod operator;
 mod outages;
 mod real;
 mod reboots;
+mod repairs;
 mod reverts;
 mod scene;
 mod shrink;

@@ -99,6 +99,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let is_left_running = |member: &&LiveMember| {
             let name = self.plan.name(member);
             member.health == Health::Healthy
+                && !self.progress.crashing.contains(&name)
                 && !self.chores.changed.has_failed(&name)
                 && self.plan.steps_of(&name).all(|step| step.op().is_upkeep())
         };

@@ -63,6 +63,8 @@ pub(crate) const OTHER_QUOTA: &str = "W0344";
 pub(crate) const LESS_TLS: &str = "W0347";
 /// A plan sets data aside that may have writes of its own.
 pub(crate) const OWN_WRITES: &str = "W0348";
+/// A plan only starts members that are down, and leaves the others with their old settings.
+pub(crate) const ONLY_REPAIRS: &str = "W0477";
 /// An unfinished apply has left work that this plan does not do.
 pub(crate) const WORK_LEFT: &str = "W0423";
 /// The hook `afterStart` has yet to run for a member.

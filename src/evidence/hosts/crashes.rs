@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::age;
+use crate::base::json::is_default;
 
 /// How long a crash counts, in seconds. The kubelet waits up to 5 minutes between two starts.
 pub(crate) const CRASH_WINDOW: u64 = 15 * 60;
@@ -23,6 +24,9 @@ pub(crate) struct CrashHistory {
     pub crashes: Vec<Crash>,
     /// How long the current process has run. Absent between a crash and the next start.
     pub uptime_seconds: Option<u64>,
+    /// Whether etcd has failed, and the supervisor will not start it again.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_given_up: bool,
 }
 
 /// An exit that nobody requested.
@@ -55,6 +59,12 @@ pub(crate) struct CrashLoop {
 }
 
 impl CrashHistory {
+    pub(super) fn may_crash_again(&self) -> bool {
+        let Some(last) = self.crashes.last() else { return false };
+        let enough_uptime = if last.is_failed_start() { STARTUP } else { STABLE_UPTIME };
+        self.uptime_seconds <= Some(enough_uptime) || self.crash_loop().is_some()
+    }
+
     pub(super) fn crash_loop(&self) -> Option<CrashLoop> {
         let mut recent = self.crashes.clone();
         recent.retain(|crash| crash.seconds_ago <= CRASH_WINDOW);
@@ -123,7 +133,9 @@ mod tests {
     }
 
     fn loops(crashes: &[Crash], uptime_seconds: Option<u64>) -> bool {
-        CrashHistory { crashes: crashes.to_vec(), uptime_seconds }.crash_loop().is_some()
+        CrashHistory { crashes: crashes.to_vec(), uptime_seconds, has_given_up: false }
+            .crash_loop()
+            .is_some()
     }
 
     #[test]

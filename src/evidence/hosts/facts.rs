@@ -59,7 +59,7 @@ pub(crate) struct HostFacts {
     /// The process that has the data open.
     #[serde(skip_serializing_if = "is_default")]
     pub process: Option<RunningEtcd>,
-    /// The recent crashes, if there are any. They are read only for a diagnosis, so plans and recordings have none.
+    /// The recent crashes, if there are any. A plan does not read them for a member that has long been up.
     #[serde(skip_serializing_if = "is_default")]
     #[schemars(skip)]
     pub crash_history: Option<Box<CrashHistory>>,
@@ -363,6 +363,16 @@ impl HostFacts {
         self.crash_history.as_ref()?.crash_loop()
     }
 
+    /// Whether the supervisor restarts etcd after a crash, and no process has stayed up since. One crash is enough.
+    pub(crate) fn may_crash_again(&self) -> bool {
+        self.crash_history.as_ref().is_some_and(|history| history.may_crash_again())
+    }
+
+    /// Whether etcd has failed by itself and not recovered, as opposed to running or having been stopped.
+    pub(crate) fn has_crashed(&self) -> bool {
+        self.may_crash_again() || self.crash_history.iter().any(|history| history.has_given_up)
+    }
+
     /// Whether a `wipe` only renames this data, because its member moves to another directory.
     pub(crate) fn keeps_old_data(&self) -> bool {
         self.relocation.as_ref().is_some_and(|relocation| relocation.moves_data())
@@ -376,7 +386,16 @@ impl HostFacts {
 
     /// Whether a socket is that of the member. The engine holds the ports that a container publishes.
     pub(crate) fn is_own(&self, listener: &Listener) -> bool {
-        let container = self.supervisor.container().filter(|_| self.process.is_some());
+        // In a crash loop, the next process may start between the listing of processes and that of sockets.
+        let is_restarting = self.may_crash_again();
+        let last_crash = self.crash_history.as_ref().and_then(|history| history.crashes.last());
+        let has_had_ports = is_restarting && last_crash.is_some_and(|last| !last.is_failed_start());
+        if has_had_ports && listener.program == "etcd" {
+            return true;
+        }
+
+        let container =
+            self.supervisor.container().filter(|_| self.process.is_some() || is_restarting);
         self.process.as_ref().is_some_and(|process| listener.pid == Some(process.pid))
             || container.is_some_and(|container| container.published_ports.contains(&listener.port))
     }

@@ -19,7 +19,10 @@ impl SshDriver {
         states: &mut HostStates,
     ) -> Result<Inspected, Finding> {
         let name = || job.member.clone();
-        let probed = self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
+        let mut probed =
+            self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
+        probed.add_crashes().await?;
+        states.crashing.extend(probed.facts.may_crash_again().then(name));
         states.supervised.extend(probed.is_supervised().then(name));
         states.settings.extend(probed.facts.host_settings().map(|settings| (name(), settings)));
         states.api_servers.extend(probed.facts.api_server.clone().map(|server| (name(), server)));

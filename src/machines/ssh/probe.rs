@@ -169,6 +169,8 @@ async fn probe_all(
                     facts.crash_history = inventory.session.crash_history(&facts).await?;
                     last_start =
                         Some(inventory.session.last_start(&facts, own.as_ref(), concern).await?);
+                } else if target.member.iter().any(|it| crashes::may_have_crashed(it, live)) {
+                    facts.crash_history = inventory.session.crash_history(&facts).await?;
                 }
                 Ok(facts)
             };
@@ -206,6 +208,12 @@ impl<'a> Probed<'a> {
         self.inventory
             .add_readiness(&self.target, &mut self.facts, own, wanted, &BTreeSet::new())
             .await
+    }
+
+    /// Adds the member's recent crashes.
+    pub(super) async fn add_crashes(&mut self) -> Result<(), Finding> {
+        self.facts.crash_history = self.inventory.session.crash_history(&self.facts).await?;
+        Ok(())
     }
 
     /// The host with the settings that it has now, and the member's last start. It tries to connect to the `peers`.

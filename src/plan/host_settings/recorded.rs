@@ -16,6 +16,7 @@ use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::host_settings::reverts;
 use crate::plan::host_settings::sync::{Mode, SettingsSync};
+use crate::plan::repairs::may_be_down_for_its_settings;
 use crate::plan::request::{Request, Task};
 use crate::topology::Topology;
 
@@ -110,11 +111,8 @@ fn compare(
             let entry = base.with_originals(live.id, entry);
             base.given.disprove(live.id, &entry, drifted);
         }
-        // The new settings of an unfinished apply may be why a member is down.
-        let was_restarted = seen.evidence.intent.as_ref().is_some_and(|intent| {
-            intent.has_restarted(live.id) || seen.evidence.settings.has_unfinished_start(live.id)
-        });
-        if differs(&base) && !is_left_to_host && (live.health.may_run() || was_restarted) {
+        let may_restart = live.health.may_run() || may_be_down_for_its_settings(live, seen);
+        if differs(&base) && !is_left_to_host && may_restart {
             restarts.insert(entry.name.clone());
         }
     }

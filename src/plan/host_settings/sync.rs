@@ -160,7 +160,8 @@ impl SettingsSync {
         if let Some(relocation) = &facts.relocation {
             return self.leave(member, relocation.refusal(name, cluster));
         }
-        if self.mode == Mode::Report || !(live.health.may_run() || *was_restarted) {
+        let may_restart = live.health.may_run() || *was_restarted || facts.may_crash_again();
+        if self.mode == Mode::Report || !may_restart {
             return;
         }
         let down = cluster.down().next().and_then(|id| cluster.member(id));

@@ -13,7 +13,7 @@ use petgraph::visit::EdgeRef as _;
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::cluster::member::{Health, Role};
+use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::plan::diff::{Change, ChangeKind};
@@ -46,6 +46,14 @@ enum Phase {
 
 /// The steps of all changes, in the preferred order, with an edge wherever one must wait.
 pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
+    with_first_restarts(plan, &[])
+}
+
+/// Like [`required`], but the restarts begin with these members, in this order.
+pub(crate) fn with_first_restarts<'p>(
+    plan: &'p Plan,
+    first: &[Name],
+) -> Result<Graph<'p>, Finding> {
     let mut changes: Vec<_> = plan.changes.iter().collect();
     changes.sort_by_key(|change| {
         let phase = phase(change, plan);
@@ -54,7 +62,9 @@ pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
         let answers = plan.live(change).is_none_or(|live| live.health != Health::Unknown);
         // Only one learner can join at a time, so a permanent learner joins last. It is restarted first.
         let is_learner = plan.wanted(change).is_some_and(|wanted| wanted.role == Role::Learner);
-        (phase, answers, is_leader, is_learner != (phase == Phase::Restart))
+        let ahead = first.iter().take_while(|name| **name != change.member).count();
+        let turn = (phase == Phase::Restart).then_some(ahead);
+        (phase, answers, turn, is_leader, is_learner != (phase == Phase::Restart))
     });
     let mut graph = Graph::new();
     for sequence in changes.into_iter().flat_map(|change| sequences(change, plan)) {
@@ -235,8 +245,11 @@ pub(crate) fn backup(plan: &Plan) -> Option<Step> {
 /// Why a node comes after another although no dependency requires that order.
 fn preference(graph: &Graph<'_>, before: NodeIndex, after: NodeIndex, plan: &Plan) -> &'static str {
     let (earlier, later) = (phase(graph[before].change, plan), phase(graph[after].change, plan));
+    let follows_leader = graph[before].live.is_some_and(|it| plan.base.leads(it));
     if after < before {
         "the opposite order is less safe, or impossible"
+    } else if earlier == Phase::Restart && follows_leader {
+        "members that may be broken are restarted first"
     } else if earlier == later {
         "one member changes at a time, the leader last"
     } else {

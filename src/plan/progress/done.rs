@@ -126,7 +126,7 @@ impl Progress<'_> {
         }
     }
 
-    fn has_done<'s>(&'s self, member: &Name, is_meant: fn(Op<'s>) -> bool) -> bool {
+    pub(super) fn has_done<'s>(&'s self, member: &Name, is_meant: fn(Op<'s>) -> bool) -> bool {
         self.done.iter().any(|action| action.member == *member && is_meant(action.op()))
     }
 

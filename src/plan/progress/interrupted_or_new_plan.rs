@@ -188,6 +188,10 @@ fn request_then(
         change.members.replace.extend(replaced.cloned());
         let is_same_file = intent.topology_digest == json::digest(topology);
         change.begun_restarts = is_same_file.then(|| intent.restarts());
+        if is_same_file {
+            let work = intent.steps.iter().filter(|step| !step.op().is_upkeep());
+            change.begun_order = work.map(|step| step.member.clone()).collect();
+        }
     }
     request
 }

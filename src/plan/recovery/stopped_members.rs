@@ -6,14 +6,17 @@ use crate::base::finding::{Finding, code, permit};
 use crate::base::help::{Flag, Hint, Verb};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
+use crate::cluster::survey::DiskState;
 use crate::evidence::remains::RecoveryEvidence;
-use crate::plan::Step;
-use crate::plan::diff::Requests;
+use crate::plan::diff::{ChangeKind, Requests};
 use crate::plan::draft::{Draft, Proposal};
+use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::{self, Means, restart};
 use crate::plan::request::Request;
+use crate::plan::{Step, assumed_health};
 
 fn recovery_hint() -> Hint {
     Hint::when("to see how else the cluster can come back").run(Verb::Recover)
@@ -32,11 +35,12 @@ pub(crate) fn asked_for<'r>(request: &'r Request, live: &Observation) -> Option<
     (only_restarts && live.leader.is_none() && !running.has_quorum()).then_some(&asked.members)
 }
 
-/// Gives the draft its steps.
+/// Gives the draft its steps. `reverted` has the members whose unfinished change the file undoes.
 pub(in crate::plan) fn plan(
     draft: &mut Draft,
     remains: &RecoveryEvidence,
     asked: &Requests,
+    reverted: &BTreeSet<Name>,
 ) -> Result<(), Vec<Finding>> {
     permit(asked.unknown(&draft.topology).collect())?;
     if remains.survey.disks.is_empty() {
@@ -51,17 +55,38 @@ pub(in crate::plan) fn plan(
     let with_way_out = |refusals: Vec<Finding>| {
         refusals.into_iter().map(|refusal| refusal.help(recovery_hint())).collect::<Vec<_>>()
     };
-    let proposal =
-        recovery::propose(draft, remains, Means::Start(&asked.restart)).map_err(with_way_out)?;
+    let remains = &with_crashing_stopped(remains, &asked.restart);
+    let means = Means::Start { named: &asked.restart, reverted };
+    let proposal = recovery::propose(draft, remains, means).map_err(with_way_out)?;
     draft.set_steps(proposal.purpose, proposal.steps)?;
     draft.add(proposal.warnings);
     Ok(())
+}
+
+/// The evidence in which the members that keep crashing are down. The start of one that is up at that moment replaces
+/// its process if it changes any setting.
+fn with_crashing_stopped(remains: &RecoveryEvidence, named: &BTreeSet<Name>) -> RecoveryEvidence {
+    let mut remains = remains.clone();
+    let mut crashing = BTreeSet::new();
+    for name in &remains.hosts.crashing {
+        let Some(Some(disk)) = remains.survey.disks.get_mut(name) else { continue };
+        crashing.insert(disk.member);
+        if disk.state == DiskState::Runs && named.contains(name) {
+            disk.state = DiskState::Stopped;
+        }
+    }
+
+    if let Some(live) = &mut remains.survey.live {
+        assumed_health::dead_if_crashing(live, &crashing);
+    }
+    remains
 }
 
 pub(super) fn propose(
     draft: &mut Draft,
     roster: &Roster<'_>,
     named: &BTreeSet<Name>,
+    reverted: &BTreeSet<Name>,
 ) -> Result<Proposal, Vec<Finding>> {
     let is_named = |entry: &&RosterEntry<'_>| named.contains(&entry.name);
     let may_take_part = |entry: &&RosterEntry<'_>| entry.runs() || is_named(entry);
@@ -69,20 +94,45 @@ pub(super) fn propose(
     let mut proposal = restart::propose(draft, roster, &members, may_take_part)?;
     permit(proposal.steps.iter().filter_map(|step| goes_too_far(step, roster)).collect())?;
 
-    let left_alone = roster.members.iter().filter(is_named).filter_map(|entry| {
-        if entry.runs() {
-            return Some(format!("{} is running, and is not restarted", entry.name));
+    // With three voters or more, and all of them back, a restart cannot cost the quorum.
+    let voters = roster.members.iter().filter(|entry| entry.votes()).count();
+    if voters > 2 && members.iter().filter(|entry| entry.votes()).count() == voters {
+        let running = members.iter().copied().filter(is_named).filter(|entry| entry.runs());
+        for entry in running.filter(|entry| entry.votes() && reverted.contains(&entry.name)) {
+            proposal.steps.extend(revert(draft, entry));
         }
-        Some(format!("{}, and stays down", why_unfit(entry)?))
-    });
-    let notice = Finding::warning(
-        "W0478",
-        "there is no quorum, so this plan only starts members that are stopped",
-    )
-    .details(left_alone)
-    .help("for any other change, apply the file again once the cluster is back");
+        proposal.steps = one_by_one(proposal.steps);
+    }
+
+    let has_no_step =
+        |entry: &&RosterEntry<'_>| proposal.steps.iter().all(|it| it.action.member != entry.name);
+    let message = if proposal.steps.iter().any(|step| step.op().restarts()) {
+        "there is no quorum, so this plan only starts stopped members and reverts the unfinished change"
+    } else {
+        "there is no quorum, so this plan only starts members that are stopped"
+    };
+    let left_alone =
+        roster.members.iter().filter(is_named).filter(has_no_step).filter_map(|entry| {
+            if entry.runs() {
+                return Some(format!("{} is running, and is not restarted", entry.name));
+            }
+            Some(format!("{}, and stays down", why_unfit(entry)?))
+        });
+    let notice = Finding::warning("W0478", message)
+        .details(left_alone)
+        .help("for any other change, apply the file again once the cluster is back");
     proposal.warnings.push(notice);
     Ok(proposal)
+}
+
+/// The restart of a running member that has the same unfinished change as those that went down.
+fn revert(draft: &mut Draft, entry: &RosterEntry<'_>) -> Option<Step> {
+    let reason = "it still has the settings of the unfinished change";
+    let restart = Op::Restart { at: &entry.spec?.place(), version: None };
+
+    let change = draft.plan.changes.iter_mut().find(|change| change.member == entry.name)?;
+    (change.kind, change.reason) = (ChangeKind::Restart, reason.into());
+    Some(recovery::step(entry, restart, reason))
 }
 
 fn too_few(roster: &Roster<'_>) -> Finding {

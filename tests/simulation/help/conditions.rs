@@ -83,6 +83,7 @@ const CONDITIONS: &[Condition] = &[
     (&["if a member must be replaced first"], |it| it.needs_a_replacement()),
     (&["` into the file until"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
     (&["after the repair of"], |it| it.hosts_would_start()),
+    (&["if a pending edit of the file causes this"], |_| false),
     (&["if its members are only stopped"], |it| it.has_majority_its_data()),
     (&["if it is gone permanently, put"], |it| it.hosts().iter().any(|host| it.is_gone(*host))),
     // This is about the member of the finding, whoever the help lets join in its place.

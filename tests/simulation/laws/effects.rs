@@ -241,6 +241,11 @@ impl Judge {
         if !replica.member(id).iter().any(serves) {
             return false;
         }
+        // A member in a crash loop is down, if the plan has shown it so.
+        let is_looping = world.home(replica.cluster, id).is_some_and(|(_, host)| host.is_looping());
+        if is_looping && plan.base.member(id).is_some_and(|member| !member.health.may_run()) {
+            return false;
+        }
         let others = || replica.voters().filter(|voter| voter.id != id);
         let leaves = StepKind::of(&step.action) == StepKind::Remove;
         let voters = if leaves { others().count() } else { replica.voters().count() };

@@ -42,8 +42,10 @@ impl Judge {
             let is_as_wanted =
                 has == in_effect(setting, wanted) || (wanted.is_none() && recorded.is_none());
             let name = &process.settings.name;
+            let may_postpone =
+                site.refreshes() || plan.findings.iter().any(|it| it.code == "W0477");
             let is_named = output.mentions(&format!("{name} is down"))
-                || (site.refreshes() && output.mentions(&format!("the settings of {name} differ")));
+                || (may_postpone && output.mentions(&format!("the settings of {name} differ")));
             let has_booted =
                 self.unrecorded.get(&member.id) == Some(&Exemption::BootedBeforeItsStart);
             let holds = !is_done
@@ -94,7 +96,10 @@ impl Judge {
         let is_too_late = matches!(job.task, HostTask::Start { .. })
             && self.has_struck(host)
             && world.hosts.get(&host).is_some_and(|host| host.process.is_some());
-        match world.leading() {
+        // A leader that depends on a member in a crash loop does not count.
+        let is_outage = !self.command.has_locked && world.hosts.values().any(Host::is_looping);
+        let leading = if is_outage { None } else { world.leading() };
+        match leading {
             _ if is_too_late => self.unrecorded.insert(member.id, Exemption::BootedBeforeItsStart),
             None => self.unrecorded.insert(member.id, Exemption::StartedWithoutALeader),
             Some(replica) if replica.has_alarm => {

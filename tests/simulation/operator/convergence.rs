@@ -6,7 +6,7 @@ use crate::laws::{Law, members};
 use crate::operator::{Life, Output};
 use crate::scene::Scene;
 use crate::story::{Command, Flags, Mishap, Switch};
-use crate::world::{HEARTBEAT, QUOTA, in_effect};
+use crate::world::{HEARTBEAT, Host, QUOTA, in_effect};
 
 impl Life {
     /// `applied` is the plan that `command` has shown.
@@ -26,6 +26,10 @@ impl Life {
         else {
             return;
         };
+        // The quorum depends on a member in a crash loop, and the plan says that the cluster is down.
+        if !next.base.standing().has_quorum() && self.world.hosts.values().any(Host::is_looping) {
+            return;
+        }
         let is_empty = next.applyable && next.steps.is_empty();
         // A plan that only puts a member back into service has changes too.
         let runs_hook = next.findings.iter().any(|it| it.code == "W0424");
@@ -39,7 +43,7 @@ impl Life {
             && applied.purpose() == Purpose::Change;
         let is_complete = output.exit == Some(Exit::Done) && output.is_complete && mishap.is_none();
         // The warnings for drift that waits, a plan that is only continued, and a member that misses its upgrade.
-        let announces_more = ["W0510", "W0515", "W0421", "W0427"]
+        let announces_more = ["W0510", "W0515", "W0421", "W0427", "W0477"]
             .iter()
             .any(|code| output.findings.iter().any(|it| it.code == *code));
         let all_run = members(&self.world).count() == self.file.members.len()

@@ -99,10 +99,12 @@ fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
     let backup = if site.policies.contains(&Policy::Backup) { ", backupDir: backups" } else { "" };
     let env = [(QUOTA, file.quota_bytes()), (HEARTBEAT, file.heartbeat)].into_iter();
     let env = env.filter_map(|(setting, value)| Some(format!("{setting}: \"{}\"", value?)));
+    // A run that ends the quorum cannot release its lock, and the revert must outlast that lease.
+    let step_timeout = if site.poison.is_some() { "24s" } else { "12s" };
     let text = format!(
         "apiVersion: etcdplan/v1\ncluster: {{ name: life, version: \"{}\" }}\ndriver: {driver}\n\
          host: {{ env: {{ {} }} }}\n\
-         policy: {{ allowEvenVoters: true, stepTimeout: 12s, wipeRemoved: {}{backup} }}\n{}",
+         policy: {{ allowEvenVoters: true, stepTimeout: {step_timeout}, wipeRemoved: {}{backup} }}\n{}",
         release(file.minor),
         env.collect::<Vec<_>>().join(", "),
         site.policies.contains(&Policy::WipeRemoved),

@@ -152,12 +152,16 @@ impl World {
         }
         host.stored = Some(settings(job, host, driver));
         host.starts_at_boot = true;
-        if matches!(job.task, HostTask::Restart { .. }) {
+        // Over ssh, a start that writes settings replaces a process that the supervisor has started meanwhile.
+        let mut both = host.process.iter().zip(&host.stored);
+        let is_outdated = both.any(|(process, new)| process.settings.heartbeat != new.heartbeat);
+        if matches!(job.task, HostTask::Restart { .. }) || (site.refreshes() && is_outdated) {
             host.process = None;
         }
         if host.process.is_some() {
             return Ok(());
         }
+        host.poisoning.crashed_at.clear();
         match self.launch(number) {
             Err(why) if driver == Driver::Process => {
                 Err(failed(&format!("etcd has exited: {why}"))
@@ -466,6 +470,15 @@ impl HostOperations for Machines {
             if let Some(settings) = self.settings_on(entry.address()) {
                 all.add_settings(entry.name.clone(), settings);
             }
+            self.0.with(|State { world, site, .. }| {
+                let Ok(host) = world.reach(entry.address()) else { return };
+                if site.refreshes() && host.starts_at_boot {
+                    all.add_supervised(entry.name.clone());
+                }
+                if site.refreshes() && host.is_looping() {
+                    all.add_crashing(entry.name.clone());
+                }
+            });
             match self.0.with(|state| state.world.inspect(entry.peer_urls.first_host())) {
                 Ok(found) => _ = all.inspections.insert(entry.name.clone(), found),
                 Err(failure) => {

@@ -4,7 +4,8 @@
 unit_events() {
   show_unit "$1" ActiveState,NRestarts
   printf 'state %s\nrestarts %s\n' "$(shown ActiveState)" "$(shown NRestarts)"
-  [ "$(shown NRestarts)" != 0 ] || return 0
+  # The first restart is counted only after `RestartSec`.
+  [ "$(shown NRestarts)" != 0 ] || [ "$(shown ActiveState)" = activating ] || return 0
   journalctl -q -b -o export -n 300 _PID=1 "UNIT=$1" |
     sed -n 's/^__REALTIME_TIMESTAMP=\(.*\)......$/at \1/p; s/^MESSAGE=/message /p'
 }

@@ -1,6 +1,9 @@
 //! Reads a member's recent crashes from its supervisor, and tells them apart from requested restarts.
 
+use crate::base::amount::seconds;
 use crate::base::finding::Finding;
+use crate::cluster::member::Health;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::etcd_log::EtcdLog;
 use crate::evidence::hosts::{
     CRASH_WINDOW, Crash, CrashHistory, ExitReason, HostFacts, ManifestState, Supervisor,
@@ -46,9 +49,18 @@ impl Session<'_> {
             of_container(answers.to(&EventSource::Container), now),
             of_pod(answers.to(&EventSource::Pod), now, facts.process.is_some()),
         ];
-        let with_crashes = histories.into_iter().filter(|history| !history.crashes.is_empty());
+        let with_crashes = histories
+            .into_iter()
+            .filter(|history| history.has_given_up || !history.crashes.is_empty());
         Ok(with_crashes.max_by_key(|history| history.crashes.len()).map(Box::new))
     }
+}
+
+/// Whether a member's crashes are worth a round trip. One that has been up for longer than a crash counts has none.
+pub(super) fn may_have_crashed(member: &LiveMember, live: &Observation) -> bool {
+    let now = seconds(&live.observed_at).and_then(|now| u64::try_from(now).ok());
+    let Some((now, started_at)) = now.zip(member.started_at) else { return true };
+    member.health != Health::Healthy || now.saturating_sub(started_at / 1000) <= CRASH_WINDOW
 }
 
 fn questions(supervisor: &Supervisor) -> Vec<(EventSource, String)> {
@@ -79,6 +91,7 @@ fn questions(supervisor: &Supervisor) -> Vec<(EventSource, String)> {
 fn of_unit(unit: &Answer, now: u64) -> CrashHistory {
     let mut history = CrashHistory::default();
     if matches!(unit.get("state"), Some("inactive" | "failed")) {
+        history.has_given_up = unit.get("state") == Some("failed");
         return history;
     }
 
@@ -279,7 +292,8 @@ mod tests {
                       at 90\naction die\nstatus 137\nat 91\naction start";
         let crash =
             Crash { seconds_ago: 10, uptime_seconds: Some(79), exit: ExitReason::Signal(9) };
-        let expected = CrashHistory { crashes: vec![crash], uptime_seconds: Some(9) };
+        let expected =
+            CrashHistory { crashes: vec![crash], uptime_seconds: Some(9), has_given_up: false };
         assert_eq!(of_container(&Answer(events.to_owned()), 100), expected);
     }
 

@@ -68,7 +68,8 @@ impl Session<'_> {
         }
         // The kubelet may start the next container between two questions, so a pod's history can lack its last crash.
         let may_have_restarted =
-            facts.crash_history.is_some() || matches!(facts.supervisor, Supervisor::Kubelet(_));
+            facts.crash_history.iter().any(|history| !history.crashes.is_empty())
+                || matches!(facts.supervisor, Supervisor::Kubelet(_));
         if may_have_restarted
             && !last.log.is_fatal
             && let Some(question) = log_of_recent_starts(&facts.supervisor)

@@ -69,12 +69,12 @@ pub(crate) fn check_disks(
     Err(plan_again(&message))
 }
 
-/// `recover` starts only members that it has seen stopped. Any other start is from an ordinary change, which has no disks
+/// `recover` begins with a member that it has seen stopped. Any other plan is an ordinary change, which has no disks
 /// to compare. The checks of the hosts judge its data.
 fn was_made_without_disks(plan: &Document) -> bool {
     let starts = plan.steps.iter().filter(|step| step.op().starts());
     let mut members = starts.filter_map(|step| plan.base.member(step.member_id?));
-    members.any(|member| member.health != Health::Stopped)
+    members.next().is_some_and(|first| first.health != Health::Stopped)
 }
 
 /// The plan may continue the cluster that it has restored, but must not begin it again: a second restore would get

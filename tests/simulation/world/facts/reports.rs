@@ -62,6 +62,7 @@ impl World {
 
     fn all_facts(&self, host: &Host, address: &str) -> Value {
         let mut facts = host.facts(address);
+        facts["crashHistory"] = host.crash_history(self.now);
         facts["machine"]["addresses"] = json!({ "eth0": [address] });
         for (name, value) in host.stored.iter().flat_map(variables) {
             facts["stored"]["settings"][name] = setting(&value);

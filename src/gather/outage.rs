@@ -1,0 +1,84 @@
+//! Leads from a `plan` or `apply` that meets an outage to the command that ends it.
+
+use crate::base::finding::Finding;
+use crate::base::help::{Flag, Hint, Members, Verb};
+use crate::evidence::recording::Recording;
+use crate::gather::look::is_no_answer;
+use crate::plan::document::Document;
+use crate::plan::recovery::stopped_members;
+use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::topology::{MemberSpec, Topology};
+
+/// A plan, or why there is none.
+type PlanResult = Result<Document, Vec<Finding>>;
+
+/// The request for `--restart all`, if a plain apply has found too many members down, and would not start them.
+pub(super) fn request_to_start(
+    made: &PlanResult,
+    topology: &Topology,
+    request: &Request,
+) -> Option<Request> {
+    let change = request.change()?;
+    let names_members = !change.members.restart.is_empty() || !change.members.replace.is_empty();
+    if names_members || change.continues_bootstrap || !topology.driver.reads_disks() {
+        return None;
+    }
+
+    let mut all = ChangeRequest::default();
+    all.members.restart = topology.members.iter().map(|entry| entry.name.clone()).collect();
+    let start = Request { task: Task::Change(all), allow_outage: false, ..request.clone() };
+
+    let stays_down = match made {
+        Ok(plan) if plan.applyable && !plan.steps.is_empty() => false,
+        Ok(plan) => stopped_members::asked_for(&start, &plan.base).is_some(),
+        Err(why) => is_no_answer(why),
+    };
+    stays_down.then_some(start)
+}
+
+/// Advises `apply --restart all`, whose plan has been accepted.
+pub(super) fn advise_start(made: PlanResult) -> PlanResult {
+    let help = Hint::new("start the stopped members with the file's settings");
+    with_first_hint(made, help.run(Verb::Apply.with([Flag::RESTART_ALL])).planned())
+}
+
+/// The hint for a `plan --restart` that could not read a disk over ssh. That needs etcdplan on the host, and only
+/// `apply` uploads it.
+pub(super) fn hint_for_unread_disks(
+    seen: &Recording,
+    topology: &Topology,
+    request: &Request,
+) -> Option<Hint> {
+    let asked = stopped_members::asked_for(request, &seen.live)?;
+    let remains = &seen.evidence.remains;
+    let is_unread = |entry: &MemberSpec| {
+        remains.hosts.supervised.contains(&entry.name)
+            && !remains.survey.disks.contains_key(&entry.name)
+    };
+    if !topology.members.iter().any(is_unread) {
+        return None;
+    }
+
+    let is_all = topology.members.iter().all(|entry| asked.restart.contains(&entry.name));
+    let members = if is_all { Members::All } else { Members::named(&asked.restart) };
+    let help = Hint::new(
+        "only `apply` uploads the helper that reads the disks, and it shows the plan before it asks",
+    );
+    // An unchecked hint would be turned into the `plan` that has just failed.
+    Some(help.run(Verb::Apply.with([Flag::Restart(members)])).planned())
+}
+
+/// Puts a hint before all others.
+pub(super) fn with_first_hint(made: PlanResult, hint: Hint) -> PlanResult {
+    let mut why = match made {
+        Ok(plan) => return Ok(plan.with_way_to_quorum(hint)),
+        Err(why) => why,
+    };
+
+    if let Some(first) = why.first_mut() {
+        // It replaces the guess that a start may help.
+        first.help.retain(|help| !help.hint().runs(Verb::Plan));
+        first.help.insert(0, hint.into());
+    }
+    Err(why)
+}

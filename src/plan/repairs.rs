@@ -1,0 +1,268 @@
+//! Repairs the members that a change has broken, before any sound member is touched.
+//!
+//! | a member | the plan |
+//! |---|---|
+//! | is in a crash loop | counts it as dead, even if it is up at the moment |
+//! | has crashed, or is down after an unfinished change | restarts it first, if its settings differ from the file |
+//! | runs with the unfinished change of a different file | restarts it before the unchanged members |
+//! | is down, and named by `--restart` | starts it, even if the others cannot get the file's settings |
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::{Command, Flag, Hint, Members, Verb};
+use crate::cluster::member::{Health, MemberId, Name};
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
+use crate::cluster::quorum::Standing;
+use crate::evidence::hosts::{HostFacts, Sites};
+use crate::evidence::recording::Recording;
+use crate::plan::assumed_health;
+use crate::plan::change_id::file_digest;
+use crate::plan::diff::ChangeKind;
+use crate::plan::diff::pair::pair;
+use crate::plan::document::Document;
+use crate::plan::draft::Draft;
+use crate::plan::progress::stale::health::matches_file;
+use crate::plan::purpose::Purpose;
+use crate::plan::request::{ChangeRequest, Request, Task};
+use crate::topology::{MemberSpec, Topology};
+
+/// The recording in which each member that is in a crash loop counts as dead.
+pub(crate) fn with_crash_loops_down<'r>(
+    topology: &Topology,
+    seen: &'r Recording,
+    request: &Request,
+) -> Cow<'r, Recording> {
+    let Some(change) = request.change().filter(|change| !change.reboots) else {
+        return Cow::Borrowed(seen);
+    };
+
+    let mut looping = BTreeSet::new();
+    for (entry, member) in kept(topology, &seen.live) {
+        let Some(facts) = facts_of(member, seen) else { continue };
+        // Right after a bad change, a loop has had time for only one crash.
+        let is_looping = facts.crash_loop().is_some()
+            || (facts.may_crash_again() && has_other_change(member, topology, seen, request));
+        // Any other change has fewer steps for a dead member, and would leave its process running.
+        let at_most_restarts = matches_file(member, entry, topology)
+            && member.peer_urls == entry.peer_urls
+            && member.role == entry.role
+            && !change.members.replace.contains(&entry.name);
+        if is_looping && at_most_restarts && member.health != Health::Corrupt {
+            looping.insert(member.id);
+        }
+    }
+    if looping.is_empty() {
+        return Cow::Borrowed(seen);
+    }
+
+    let mut seen = seen.clone();
+    assumed_health::dead_if_crashing(&mut seen.live, &looping);
+    seen.evidence.broken_links.retain(|link| !link.0.iter().any(|end| looping.contains(end)));
+    Cow::Owned(seen)
+}
+
+/// Whether a member that is down gets the file's settings without `--restart`, because its own may be why it is down.
+pub(super) fn may_be_down_for_its_settings(member: &LiveMember, seen: &Recording) -> bool {
+    let Recording { live, evidence } = seen;
+
+    // A restart is done once its member serves. If that takes several starts, only `--restart` can plan them.
+    let running = live.voters().filter(|voter| voter.health.may_run()).count();
+    if !(Standing { healthy: running + 1, ..live.standing() }).has_quorum() {
+        return false;
+    }
+
+    let was_restarted = evidence.intent.as_ref().is_some_and(|intent| {
+        intent.has_restarted(member.id) || evidence.settings.has_unfinished_start(member.id)
+    });
+    let has_crashed = facts_of(member, seen).is_some_and(HostFacts::has_crashed);
+    was_restarted
+        || evidence.unfinished_starts.contains_key(&member.id)
+        || (has_crashed && live.standing().has_quorum())
+}
+
+/// The members that restart before the others, in their order: those with the unfinished change of a different file,
+/// beginning with any whose start did not succeed. An interrupted apply keeps the order that it began with.
+pub(super) fn first_to_restart(
+    topology: &Topology,
+    seen: &Recording,
+    request: &Request,
+) -> Vec<Name> {
+    if let Some(change) = request.change().filter(|change| !change.begun_order.is_empty()) {
+        return change.begun_order.clone();
+    }
+
+    let mut changed = kept(topology, &seen.live);
+    changed.retain(|(_, member)| has_other_change(member, topology, seen, request));
+    changed.sort_by_key(|(_, member)| {
+        (!seen.evidence.settings.has_unfinished_start(member.id), seen.live.leads(member))
+    });
+    changed.into_iter().map(|(entry, _)| entry.name.clone()).collect()
+}
+
+/// The members whose settings the file reverts, after an unfinished change gave them different ones.
+pub(super) fn reverted(draft: &Draft, seen: &Recording, request: &Request) -> BTreeSet<Name> {
+    let mut members = kept(&draft.topology, &seen.live);
+    members.retain(|(entry, member)| {
+        has_other_change(member, &draft.topology, seen, request)
+            && has_other_settings(draft, entry, member)
+    });
+    members.into_iter().map(|(entry, _)| entry.name.clone()).collect()
+}
+
+/// The request to fall back on if the whole change is refused. `None`: `--restart` does not name only members that are down.
+pub(crate) fn only_repairs(
+    topology: &Topology,
+    live: &Observation,
+    request: &Request,
+) -> Option<Request> {
+    let change = request.change().filter(|change| !change.reboots && !change.only_repairs)?;
+    let named = &change.members.restart;
+
+    let members = kept(topology, live);
+    let is_down = |name: &Name| {
+        members
+            .iter()
+            .any(|(entry, member)| entry.name == *name && member.health != Health::Healthy)
+    };
+    if named.is_empty() || !named.iter().all(is_down) || !live.standing().has_quorum() {
+        return None;
+    }
+
+    let task = Task::Change(ChangeRequest { only_repairs: true, ..change.clone() });
+    Some(Request { task, ..request.clone() })
+}
+
+/// The warning of a plan that only repairs, about the members that keep their settings.
+pub(super) fn postponed(members: &BTreeSet<Name>) -> Option<Finding> {
+    if members.is_empty() {
+        return None;
+    }
+
+    let message = "the other members cannot be restarted now, so they keep their settings";
+    let warning = Finding::warning(code::ONLY_REPAIRS, message)
+        .details(members.iter().map(|name| format!("the settings of {name} differ from the file")))
+        .help("apply the file again once the member is back");
+    Some(warning)
+}
+
+/// A warning for each member that counts as down because of its crash loop.
+pub(super) fn crash_loop_warnings(draft: &Draft, seen: &Recording) -> Vec<Finding> {
+    let mut warnings = Vec::new();
+    for member in draft.base.members.iter().filter(|member| !member.health.may_run()) {
+        // A member that fails during its startup never looks healthy, so there is nothing to explain.
+        if let Some(crash_loop) = facts_of(member, seen).and_then(HostFacts::crash_loop)
+            && !crash_loop.last.is_failed_start()
+        {
+            let message = format!("{member} is in a crash loop, so it counts as down");
+            warnings.push(Finding::warning(code::CRASH_LOOP, message).detail(crash_loop));
+        }
+    }
+    warnings
+}
+
+/// Adds to a refused plan how to start its dead members without the rest of the change. A command is offered only if it
+/// `is_accepted` by the planner.
+pub(super) fn add_hint(
+    draft: &mut Draft,
+    seen: &Recording,
+    request: &Request,
+    is_accepted: impl FnOnce(&Command) -> bool,
+) {
+    let Some(hint) = hint_for_dead_members(draft, seen, request) else { return };
+    if !hint.command().is_none_or(is_accepted) {
+        return;
+    }
+
+    let mut findings = draft.plan.findings.iter_mut();
+    if let Some(refusal) = findings.find(|finding| finding.severity > Severity::Warning) {
+        refusal.help.push(hint.planned().into());
+    }
+}
+
+fn hint_for_dead_members(draft: &Draft, seen: &Recording, request: &Request) -> Option<Hint> {
+    let change = request.change().filter(|change| !change.reboots)?;
+    if !seen.live.standing().has_quorum() || !change.members.replace.is_empty() {
+        return None;
+    }
+
+    let mut dead = kept(&draft.topology, &seen.live);
+    dead.retain(|(entry, it)| it.health == Health::Dead && has_other_settings(draft, entry, it));
+
+    if only_repairs(&draft.topology, &seen.live, request).is_some() {
+        let mut kinds = draft.changes.iter().map(|change| change.kind);
+        let has_edit = !dead.is_empty()
+            || kinds.any(|kind| !matches!(kind, ChangeKind::Keep | ChangeKind::Restart));
+        let help = Hint::when("if a pending edit of the file causes this")
+            .say("undo it until the member is back, and run the same command again");
+        return has_edit.then(|| help.edits_file());
+    }
+
+    if dead.is_empty() {
+        return None;
+    }
+    let names = Members::named(dead.iter().map(|(entry, _)| &entry.name));
+    let command = Verb::Apply.with([Flag::Restart(names)]);
+    let help = Hint::new("give the file's settings to the dead members first");
+    Some(help.run(command))
+}
+
+impl Document {
+    /// Whether the plan leaves the file's settings pending on the members that run.
+    pub(crate) fn only_repairs(&self) -> bool {
+        self.findings.iter().any(|finding| finding.code == code::ONLY_REPAIRS)
+    }
+
+    /// The members that a change counts as dead, and that still crash according to these `sites`.
+    pub(crate) fn crashing_members(&self, sites: &Sites) -> BTreeSet<Name> {
+        let mut crashing = BTreeSet::new();
+        if self.purpose() != Purpose::Change || self.reboots_hosts() {
+            return crashing;
+        }
+
+        for change in &self.changes {
+            if matches!(change.kind, ChangeKind::Keep | ChangeKind::Restart)
+                && let Some(member) = self.live(change).filter(|it| it.health == Health::Dead)
+                && sites.facts_of_member(member.id).is_some_and(HostFacts::may_crash_again)
+            {
+                crashing.insert(change.member.clone());
+            }
+        }
+        crashing
+    }
+
+    /// Whether the plan does nothing but start members, and this is one that it counts as down.
+    pub(crate) fn revives(&self, name: &Name) -> bool {
+        let is_down = |id: MemberId| self.base.member(id).is_some_and(|it| !it.health.may_run());
+        self.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Restart { .. }))
+            && self.steps_of(name).any(|step| step.member_id.is_some_and(is_down))
+    }
+}
+
+/// Whether an unfinished change has started a member with a file other than this one.
+fn has_other_change(
+    member: &LiveMember,
+    topology: &Topology,
+    seen: &Recording,
+    request: &Request,
+) -> bool {
+    let given = seen.evidence.unfinished_starts.get(&member.id);
+    given.is_some_and(|given| *given != file_digest(topology, request.extras_digest().as_deref()))
+}
+
+fn has_other_settings(plan: &Document, entry: &MemberSpec, member: &LiveMember) -> bool {
+    plan.settings_base().is_some_and(|base| !base.changes(Some(member.id), entry).is_empty())
+}
+
+fn facts_of<'r>(member: &LiveMember, seen: &'r Recording) -> Option<&'r HostFacts> {
+    seen.evidence.hosts.as_ref()?.facts_of_member(member.id)
+}
+
+fn kept<'a>(
+    topology: &'a Topology,
+    live: &'a Observation,
+) -> Vec<(&'a MemberSpec, &'a LiveMember)> {
+    pair(topology, live).map(|pairing| pairing.kept).unwrap_or_default()
+}
