@@ -16,7 +16,6 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::keys::WriteError;
 use super::login::is_auth_error;
 use super::{Cluster, error_message, timeouts};
 use crate::base::amount::TimeSpan;
@@ -26,9 +25,6 @@ use crate::cluster::member::ClusterId;
 
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
 const KEY: &str = "etcdplan/lock";
-
-/// A key that never exists, so that rewriting it tests a member's limits and stores nothing.
-const PROBE_KEY: &str = "etcdplan/lock-probe";
 
 /// What separates the holder from the cluster id in the value. Earlier releases write only the holder.
 const IN_CLUSTER: &str = ", in cluster ";
@@ -349,15 +345,15 @@ async fn stuck(cluster: &Cluster, holder: &str) -> Finding {
         .detail(format!("it was taken by {holder}"))
         .help(Remedy::SkipLock);
 
+    // This write has no effect, but must pass each member's limits.
+    let never = Compare::mod_revision(KEY, CompareOp::Less, 0);
+    let probe = Txn::new().when([never]).and_then([TxnOp::put(KEY, "", None)]);
     for endpoint in cluster.endpoints() {
-        match cluster.rewrite_key_through(&endpoint, PROBE_KEY).await {
-            Err(WriteError::Rejected(why)) => {
-                return finding.into_error().detail(format!("`{endpoint}` rejects writes: {why}"));
-            }
-            Err(WriteError::Impossible(why)) => {
-                return finding.detail(format!("the cluster rejects writes: {why}"));
-            }
-            Ok(()) | Err(WriteError::Transient(_)) => {}
+        let write = async |mut client: Client| client.txn(probe.clone()).await;
+        let Err(error) = cluster.ask(&endpoint, timeouts::KEY, write).await else { continue };
+        let why = error_message(&error);
+        if exceeded_limit(&why).is_some() || is_alarm(&why) {
+            return finding.into_error().detail(format!("`{endpoint}` rejects writes: {why}"));
         }
     }
     finding
