@@ -41,7 +41,7 @@ pub(super) fn conclude(
             }
             console.report(&ending.aftermath.warnings);
             if ending.has_acted {
-                say_how_to_continue(plan, progress, ending.aftermath.standing, args, console);
+                say_how_to_continue(plan, progress, ending, args, console);
                 if !ending.is_ended_by(code::STOPPED_AS_ASKED) {
                     say_how_to_back_out(plan, &ending.aftermath, console);
                 }
@@ -117,18 +117,21 @@ pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
 fn say_how_to_continue(
     plan: &Document,
     progress: &ProgressView,
-    standing: Option<Standing>,
+    ending: &Ending,
     args: &Apply,
     console: Console,
 ) {
     let (done, all) = (progress.done, progress.steps.len());
-    let standing = state(plan, standing, "may still be running");
+    let standing = state(plan, ending.aftermath.standing, "may still be running");
     let left = if done < all { " Left:" } else { "" };
     console.note(format!("Stopped after {done} of {all} steps. {standing}.{left}"));
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }
-    console.note(format!("To continue: `{}`", next_command(plan, done, args, console)));
+    // The same command would fail again, and the error has the one that works.
+    if !ending.is_ended_by(code::STUCK_LOCK) {
+        console.note(format!("To continue: `{}`", next_command(plan, done, args, console)));
+    }
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
     let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
     let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
