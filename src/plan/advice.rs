@@ -69,6 +69,11 @@ impl Document {
         // A lost quorum is shown first, and then the refusals.
         let rank = |it: &&mut Finding| (!code::NO_QUORUM.contains(&&*it.code), !is_refusal(it));
         if let Some(first) = draft.plan.findings.iter_mut().min_by_key(rank) {
+            // Its other hints are guesses, and its later details say why those would be refused.
+            if code::NO_QUORUM.contains(&&*first.code) {
+                first.help.clear();
+                first.details.truncate(1);
+            }
             first.help.insert(0, hint.into());
         }
         draft.seal()
