@@ -189,7 +189,11 @@ impl HostSettings {
         given: Option<&str>,
     ) -> Option<&'a str> {
         if let Some(original) = self.originals.get(key) {
-            return (!original.is_overwritten).then_some(&original.value);
+            // A fix on the host that was then copied into the file is the file's value.
+            let is_given = given.is_some_and(|given| {
+                !is_placeholder(given) && has_value(&self.current, key, given)
+            });
+            return (!original.is_overwritten || is_given).then_some(&original.value);
         }
 
         // Releases before 0.6 kept no originals.

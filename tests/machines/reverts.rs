@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::bed::{self, folder};
-use crate::cluster::process;
+use crate::cluster::{endpoint, process};
 use crate::convergence::running;
 use crate::layouts::{Layout, QUOTA, RAISED_QUOTA};
 use crate::operator::{
@@ -14,6 +14,7 @@ pub(crate) fn run(layout: &Layout) {
     operator::adopt_with_policies(&folder().join("ssh/config"));
     a_secret_comes_back_and_is_never_shown(layout);
     a_value_that_someone_else_wrote_stays(layout);
+    listed_listeners_come_back();
     new_hosts_revert_without_a_quorum();
 }
 
@@ -50,13 +51,31 @@ fn a_value_that_someone_else_wrote_stays(layout: &Layout) {
     let reviewed: serde_json::Value =
         serde_json::from_str(&plan("--no-refresh --format json", 0).stdout).unwrap();
     for flags in ["", "--no-refresh"] {
-        apply(&format!("{flags} --expect {}", reviewed["changeID"].as_str().unwrap()), 3)
-            .mentions(&["--refresh"]);
+        apply(&format!("{flags} --expect {}", reviewed["changeID"].as_str().unwrap()), 4)
+            .mentions(&["apply -f bed.yaml --refresh"]);
     }
 
     apply("--refresh", 0).mentions(&["someone else"]);
     plan("--no-refresh --detailed-exitcode", 0);
     assert!(process(2) == before && layout.settings(2).text.contains("2002"));
+}
+
+fn listed_listeners_come_back() {
+    let first = running(2, "listen-client-urls");
+    let list =
+        |urls: &[&str]| edit_member(2, |member| member["host"]["listenClientURLs"] = urls.into());
+    list(&["https://0.0.0.0:2379"]);
+    apply("", 0);
+
+    for host in 1..=3 {
+        bed::run(host, "systemctl stop etcd");
+    }
+    list(&[&endpoint(2)]);
+    apply("--restart all", 0);
+    assert_eq!(running(2, "listen-client-urls"), first);
+
+    edit_member(2, |member| member["host"] = serde_yaml::Mapping::new().into());
+    apply("", 0);
 }
 
 fn new_hosts_revert_without_a_quorum() {

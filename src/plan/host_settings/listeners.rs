@@ -47,8 +47,13 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
         let is_default = entry.own_listeners().all(|(key, _)| key != side.key.as_str());
         let values = if inherited.contains_key(&side.key) { inherited } else { &own };
         let listed = urls(values, &side.key);
-        let present: Urls =
-            listed.iter().filter(|url| !job.closes.contains(url)).cloned().collect();
+        let displaced = displaced_by_closed_wildcard(&side.key, &listed, job, facts);
+        let present: Urls = listed
+            .iter()
+            .chain(&displaced)
+            .filter(|url| !job.closes.contains(url))
+            .cloned()
+            .collect();
         let is_in_use = facts.running().is_none_or(|running| urls(running, &side.key) == present);
         // If a healthy member keeps its advertised URLs, its current listeners are proven to serve them, even
         // behind NAT.
@@ -69,6 +74,16 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
         merged.insert(side.key, value);
     }
     merged
+}
+
+/// The host's original listeners that gave way to a wildcard, if this job closes that wildcard.
+fn displaced_by_closed_wildcard(key: &Key, listed: &Urls, job: &Job, facts: &HostFacts) -> Urls {
+    let Some(original) = facts.originals.get(key) else { return Urls::default() };
+    let was_displaced = |url: &Url| {
+        !listed.contains(url)
+            && listed.iter().any(|it| job.closes.contains(it) && collides(it, url))
+    };
+    original.value.split(',').map(|url| Url::observed(url.trim())).filter(was_displaced).collect()
 }
 
 /// The listeners for peers, or those for clients.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::{Flag, Hint, Verb};
-use crate::base::url::Url;
+use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::config::{Key, Values};
 use crate::evidence::databases::{QUOTA, quota_setting};
@@ -17,7 +17,7 @@ use crate::plan::Step;
 use crate::plan::diff::pair::fits;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
-use crate::plan::host_settings::names_a_file;
+use crate::plan::host_settings::{names_a_file, urls};
 use crate::plan::request::Request;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
@@ -163,7 +163,18 @@ impl MemberReverts<'_> {
         let id = self.id;
         for (key, original) in host.originals.iter().filter(|(_, it)| !it.is_overwritten) {
             let (original, is_dropped) = (original.value.as_str(), !is_named(self.entry, key));
-            if is_dropped && !self.may_restore(key, original) {
+            let is_restored = is_dropped && self.may_restore(key, original);
+            if is_listener(key) && !is_restored && !base.given.contains(id, key) {
+                // The file has listed the URLs that the original lacks, so a start closes those that it has dropped.
+                let own = urls(&[(key.clone(), original.to_owned())].into(), key);
+                let current = urls(&host.current, key);
+                let added: Urls =
+                    current.iter().filter(|url| !own.contains(url)).cloned().collect();
+                if !added.is_empty() {
+                    base.given.insert(id, key, Some(&added.to_string()));
+                }
+            }
+            if is_dropped && !is_restored {
                 continue;
             }
 
@@ -244,7 +255,7 @@ pub(in crate::plan) fn check_hosts(plan: &Document, sites: &Sites) -> Option<Fin
 pub(crate) fn refresh_hint() -> Hint {
     Hint::when("to plan from the hosts, and correct the record")
         .run(Verb::Apply.with([Flag::Refresh]))
-        .unchecked()
+        .planned()
 }
 
 /// Adds to a refusal how to avoid the originals that may have caused it.
