@@ -25,6 +25,8 @@ pub(crate) struct ChangeReach {
     pub changed: BTreeSet<Name>,
     /// The members that still run their old process, although work on their hosts has begun.
     pub begun: BTreeSet<Name>,
+    /// The members that still have the unfinished change of a different file.
+    pub earlier: BTreeSet<Name>,
     /// The other members.
     pub unchanged: BTreeSet<Name>,
     /// The changed members that are down.
@@ -69,7 +71,8 @@ impl Document {
             (Vec::new(), Vec::new(), &reach.down & &old_members);
 
         match self.settings_undo() {
-            SettingsUndo::Revert => tasks.push("revert the file".to_owned()),
+            // The same commit may have added the policy, without which no plan notices a deleted line.
+            SettingsUndo::Revert => tasks.push("revert the file but keep its `policy`".to_owned()),
             SettingsUndo::NameOldValues => {
                 tasks.extend(
                     self.changes_entries().then(|| "undo the edit of `members`".to_owned()),
@@ -78,13 +81,14 @@ impl Document {
                 restart.clone_from(&touched);
             }
             SettingsUndo::Nothing => {
-                tasks.extend(self.changes_entries().then(|| "revert the file".to_owned()))
+                tasks.extend(self.changes_entries().then(|| "revert the file".to_owned()));
             }
         }
 
         if let Some((old, new)) = self.version_change() {
+            let others = [&reach.unchanged, &reach.begun, &reach.earlier];
             let is_cluster_upgraded =
-                old.minor < new.minor && reach.unchanged.is_empty() && reach.begun.is_empty();
+                old.minor < new.minor && others.iter().all(|it| it.is_empty());
             if is_cluster_upgraded && reach.down.is_empty() {
                 if old.minor < 5 {
                     return WayBack::Closed(
@@ -105,10 +109,15 @@ impl Document {
             );
             restart = touched;
         }
+        if !reach.earlier.is_empty() {
+            tasks.push("undo the earlier change too".to_owned());
+        }
         if !has_quorum {
             flags.push(Flag::RESTART_ALL);
         } else if !restart.is_empty() {
-            flags.push(Flag::Restart(Members::named(restart)));
+            // The reverted file has the names from before a rename.
+            let members = self.base.members.iter().filter(|it| restart.contains(&self.name(it)));
+            flags.push(Flag::Restart(Members::named(members)));
         }
         WayBack::Apply { first: tasks.join(", "), flags }
     }

@@ -76,8 +76,10 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         for member in &seen.members {
             let name = self.plan.name(member);
             let before = self.plan.base.member(member.id);
+            let earlier =
+                self.record.earlier_change.as_ref().and_then(|it| it.unfinished_start(member));
             let is_inherited =
-                self.record.earlier_change.iter().any(|it| it.unfinished_start(member).is_some());
+                earlier.is_some_and(|start| start.topology == self.plan.scope().file);
             let is_begun = self.record.started.contains(&member.id);
             let has_old_process = is_current
                 && member.health.may_run()
@@ -88,6 +90,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 reach.changed.insert(name);
             } else if is_begun {
                 reach.begun.insert(name);
+            } else if earlier.is_some() {
+                reach.earlier.insert(name);
             } else {
                 reach.unchanged.insert(name);
             }

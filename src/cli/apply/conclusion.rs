@@ -159,6 +159,7 @@ fn say_how_to_back_out(plan: &Document, aftermath: &Aftermath, console: Console)
     let groups = [
         ("Changed", &reach.changed),
         ("Not restarted, but the host may have the change", &reach.begun),
+        ("With an earlier, unfinished change", &reach.earlier),
         ("Not changed", &reach.unchanged),
     ];
     let sentences =
