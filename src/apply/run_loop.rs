@@ -8,6 +8,7 @@ use crate::apply::{Event, Next, RunOptions};
 use crate::base::finding::{Finding, code};
 use crate::cluster::action::Action;
 use crate::cluster::model::ClusterModel;
+use crate::cluster::quorum::Standing;
 use crate::plan::document::Document;
 
 /// How many observations in a row may be outdated when their action is due, before the run gives up.
@@ -69,7 +70,7 @@ pub async fn run_plan(
         let standing = observed.look.cluster.as_ref().ok().map(ClusterModel::standing);
         world.note(Event::Look(run.done(), standing))?;
 
-        let has_quorum = standing.is_some_and(|standing| standing.has_quorum());
+        let has_quorum = standing.is_some_and(Standing::has_quorum);
         let chores = match &next {
             Next::Act(action) => world.get_ready(action).await,
             Next::End(Ok(_)) => world.get_ready_to_end().await,

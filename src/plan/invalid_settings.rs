@@ -4,13 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::{Finding, code};
+use crate::base::finding::{Finding, Severity, code};
 use crate::base::version::Version;
-use crate::config::{Key, MemberSettings, Mistake, SettingEffect, SettingProblem};
+use crate::config::{Key, MemberSettings, Mistake, SettingEffect, SettingProblem, Values};
 use crate::evidence::hosts::{listeners_of, variables};
 use crate::evidence::secret_values;
 use crate::plan::document::Document;
-use crate::plan::host_settings::reverts;
 use crate::plan::purpose::Purpose;
 use crate::topology::{MemberSpec, Topology};
 
@@ -89,7 +88,18 @@ pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
     });
 
     let restored = plan.steps.iter().flat_map(|step| plan.restored_settings(step)).collect();
-    findings.into_iter().map(|finding| reverts::with_alternative(finding, &restored)).collect()
+    findings.into_iter().map(|finding| advise_explicit_value(finding, &restored)).collect()
+}
+
+/// Adds to a refusal how to avoid the originals that may have caused it.
+pub(super) fn advise_explicit_value(finding: Finding, restored: &Values) -> Finding {
+    let names: Vec<_> = restored.keys().map(Key::as_str).collect();
+    if names.is_empty() || finding.severity == Severity::Warning {
+        return finding;
+    }
+    finding
+        .detail(format!("this plan restores the host's original `{}`", names.join("`, `")))
+        .help("if an original is the cause, give that setting an explicit value in the file, or `\"\"` to remove it")
 }
 
 /// Warns of the remaining problems, for a plan whose hosts were not read.

@@ -346,7 +346,7 @@ impl Reviewer<'_> {
         let mut restored = values.clone();
         restored.retain(|key, _| job.managed.dropped.contains(key));
         for obstacle in obstacles(&start) {
-            findings.push(reverts::with_alternative(obstacle.finding, &restored));
+            findings.push(invalid_settings::advise_explicit_value(obstacle.finding, &restored));
         }
 
         setting_problems.add(&job.member, start_obstacles::tolerated_problems(&start));

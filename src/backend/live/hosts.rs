@@ -154,7 +154,7 @@ impl HostOperations for Machines {
     }
 
     async fn copy_ahead(&self, job: &Job, on: &mut OnCopy<'_>) -> Result<Text, Finding> {
-        self.copy_ahead(job, on).await
+        Box::pin(self.copy_ahead(job, on)).await
     }
 
     async fn move_data(&self, job: &Job, on: &mut OnCopy<'_>) -> Result<Text, Finding> {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint, Verb};
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
-use crate::config::{Key, Values};
+use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{Sites, covers};
 use crate::evidence::originals::{HostSettings, is_placeholder};
@@ -256,17 +256,6 @@ pub(crate) fn refresh_hint() -> Hint {
     Hint::when("to plan from the hosts, and correct the record")
         .run(Verb::Apply.with([Flag::Refresh]))
         .planned()
-}
-
-/// Adds to a refusal how to avoid the originals that may have caused it.
-pub(in crate::plan) fn with_alternative(finding: Finding, restored: &Values) -> Finding {
-    let names: Vec<_> = restored.keys().map(Key::as_str).collect();
-    if names.is_empty() || finding.severity == Severity::Warning {
-        return finding;
-    }
-    finding
-        .detail(format!("this plan restores the host's original `{}`", names.join("`, `")))
-        .help("if an original is the cause, give that setting an explicit value in the file, or `\"\"` to remove it")
 }
 
 /// Warns of the TLS settings that come back. They may name a retired CA, or allow what has been forbidden since.

@@ -123,9 +123,16 @@ fn a_manifest_that_an_earlier_script_has_put_back_is_not_written_again() {
         let path = ManifestState::parked(manifest);
         let file =
             FileWrite { path, before, after: b"new".into(), mode: "600", owner: "root".into() };
-        let parts = [Part::MemberData, Part::LockHost, Part::StopPod, Part::WriteSettingsOverSsh];
+        let parts = [
+            Part::MemberData,
+            Part::LockHost,
+            Part::StopPod,
+            Part::WriteSettingsOverSsh,
+            Part::Originals,
+        ];
         let script = parts.map(Part::text).join("\n")
             + &variables::each_file(&[file])
+            + "ORIGINALS_NAME= ORIGINALS_BEFORE= ORIGINALS_AFTER=\n"
             + r#"SUPERVISOR=pod MANIFEST=$0; write_files; echo "written: $last_written""#;
         let output = Command::new("sh").args(["-ec", &script, manifest]).output().unwrap();
         assert_eq!(output.stdout, b"written: \n", "{output:?}");
