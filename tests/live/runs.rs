@@ -183,7 +183,7 @@ async fn a_cluster_is_changed_in_every_way() {
     for program in Program::all() {
         let stage = Stage::new(&program);
         stage.apply("m1 m2", PlanOptions::default()).await;
-        stage.fail_to_move().await;
+        Box::pin(stage.fail_to_move()).await;
         let acts = stage.apply("m1 m2 m3", PlanOptions::default()).await;
         let third = ["addLearner m3", "start m3", "promote m3"];
         assert!(third.iter().all(|act| acts.iter().any(|done| done == act)), "{acts:?}");
