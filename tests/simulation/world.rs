@@ -191,8 +191,17 @@ impl World {
 
     /// The value of a setting that this record gives each member.
     pub fn recorded(&self, setting: &str) -> BTreeMap<MemberId, u64> {
+        self.recorded_in("members", setting)
+    }
+
+    /// The value that each member had before the file named a setting, by this record.
+    pub fn recorded_originals(&self, setting: &str) -> BTreeMap<MemberId, u64> {
+        self.recorded_in("originals", setting)
+    }
+
+    fn recorded_in(&self, part: &str, setting: &str) -> BTreeMap<MemberId, u64> {
         let record = self.last_apply().unwrap_or_default();
-        let members = record["settings"]["members"].as_object().into_iter().flatten();
+        let members = record["settings"][part].as_object().into_iter().flatten();
         members
             .filter_map(|(id, given)| {
                 Some((

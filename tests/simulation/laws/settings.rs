@@ -38,9 +38,10 @@ impl Judge {
             }
             let wanted = plan.topology.host.env.get(*setting);
             let (has, recorded) = (process.settings.get(setting), record.get(&member.id).copied());
-            // A setting that was never recorded is not etcdplan's to remove.
-            let is_as_wanted =
-                has == in_effect(setting, wanted) || (wanted.is_none() && recorded.is_none());
+            // A setting that was never recorded is not etcdplan's to remove, and a dropped one keeps its original.
+            let is_original = || world.recorded_originals(setting).get(&member.id) == Some(&has);
+            let is_as_wanted = has == in_effect(setting, wanted)
+                || (wanted.is_none() && (recorded.is_none() || is_original()));
             let name = &process.settings.name;
             let may_postpone =
                 site.refreshes() || plan.findings.iter().any(|it| it.code == "W0477");
