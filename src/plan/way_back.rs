@@ -32,6 +32,8 @@ pub(crate) struct ChangeReach {
     /// The changed members that are down.
     pub down: BTreeSet<Name>,
     pub has_removed_member: bool,
+    /// Whether this same file was applied to the end before, so that the run has only corrected drift.
+    pub is_file_unchanged: bool,
 }
 
 /// What undoes a change.
@@ -71,6 +73,9 @@ impl Document {
             (Vec::new(), Vec::new(), &reach.down & &old_members);
 
         match self.settings_undo() {
+            SettingsUndo::Revert if reach.is_file_unchanged => {
+                tasks.push(NAME_OLD_VALUES.to_owned())
+            }
             // The same commit may have added the policy, without which no plan notices a deleted line.
             SettingsUndo::Revert => tasks.push("revert the file but keep its `policy`".to_owned()),
             SettingsUndo::NameOldValues => {
@@ -120,6 +125,15 @@ impl Document {
             flags.push(Flag::Restart(Members::named(members)));
         }
         WayBack::Apply { first: tasks.join(", "), flags }
+    }
+
+    /// The edit that undoes the settings of a start during an outage. Returns `None` if the file names none.
+    pub(crate) fn way_back_from_start(&self, start: &Step) -> Option<&'static str> {
+        if self.managed_settings(start).named.is_empty() {
+            return None;
+        }
+        let is_restored = self.settings_base().is_some() && keeps_originals(&self.topology);
+        Some(if is_restored { "revert the file" } else { NAME_OLD_VALUES })
     }
 
     fn settings_undo(&self) -> SettingsUndo {

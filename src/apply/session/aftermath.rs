@@ -72,7 +72,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let seen = &self.progress.seen;
         let has_removed_member =
             self.plan.base.members.iter().any(|old| seen.member(old.id).is_none());
-        let mut reach = ChangeReach { has_removed_member, ..ChangeReach::default() };
+        let is_file_unchanged = self
+            .record
+            .earlier_change
+            .as_ref()
+            .is_some_and(|last| last.finished && last.topology == self.plan.scope().file);
+        let mut reach =
+            ChangeReach { has_removed_member, is_file_unchanged, ..ChangeReach::default() };
         for member in &seen.members {
             let name = self.plan.name(member);
             let before = self.plan.base.member(member.id);

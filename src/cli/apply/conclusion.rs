@@ -14,7 +14,7 @@ use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::purpose::Purpose;
 use crate::plan::way_back::WayBack;
-use crate::plan::{Performer, Step, Summary};
+use crate::plan::{Performer, Summary};
 
 pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
 
@@ -135,8 +135,16 @@ fn say_how_to_continue(
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
     let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
     let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
-    if let Some(Step { action, .. }) = next {
-        let (file, member) = (&plan.source.file, &action.member);
+    if let Some(step) = next {
+        let (file, member) = (&plan.source.file, &step.action.member);
+        if let Some(edit) = plan.way_back_from_start(step) {
+            let apply = console.invocation.apply_of(file);
+            console.note(format!(
+                "If {member} cannot start with the file's settings, {edit}, then run: `{apply} {}`",
+                Flag::RESTART_ALL
+            ));
+        }
+
         let recover = |flags: &[&str]| {
             shell_words::join(
                 [&["etcdplan", "recover", "-f", file], flags, &["-o", "recovery.json"]].concat(),
