@@ -18,7 +18,7 @@ use crate::base::finding::Finding;
 use crate::base::text::Say;
 use crate::base::url::Urls;
 use crate::base::version::Version;
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::survey::DiskState;
 use crate::config::Key;
@@ -257,7 +257,18 @@ impl ProcessDriver {
         };
         let name = live.name.as_ref().unwrap_or(job.name());
         let previous = hosts.map(|host| folder(name, host)).into_iter().find(has_data);
-        MemberFolders { current, previous }
+        MemberFolders { current, previous: previous.or_else(|| self.after_failed_rename(live)) }
+    }
+
+    /// Finds a member's data under a name that the cluster has never learned, because the start with that name failed.
+    fn after_failed_rename(&self, member: &LiveMember) -> Option<PathBuf> {
+        member.name.as_ref()?;
+        let host = folder_name(member.peer_urls.first_host());
+        let folders = storage::entries(&self.root).ok()?;
+        folders.into_iter().map(|folder| folder.join(&host)).find(|folder| {
+            let found = storage::inspection(&folder.join("data"), None);
+            matches!(found, Ok(Some(found)) if found.disk.member == member.id)
+        })
     }
 }
 
