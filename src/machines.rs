@@ -159,6 +159,15 @@ impl Machines {
         originals.unwrap_or_default()
     }
 
+    /// Deletes the originals on a job's host that no revert needs any more.
+    pub(crate) async fn forget_obsolete_originals(&self, job: &HostJob) -> Result<(), Finding> {
+        match &self.driver {
+            HostDriver::Ssh(ssh) => ssh.forget_obsolete_originals(&self.revealed(job)).await,
+            HostDriver::Process(process) => process.forget_obsolete_originals(job),
+            HostDriver::Manual(_) | HostDriver::Exec(_) => Ok(()),
+        }
+    }
+
     /// Inspects the data directory of each member in the file.
     pub(crate) async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
         let inspections = topology.members.iter().map(async |entry| {

@@ -10,7 +10,7 @@ use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
 use crate::backend::keys::deferred::{self, Deferred};
 use crate::backend::keys::last_apply::{self, ApplyState};
-use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _, WriteError};
+use crate::backend::{Backend, Etcd, HostOperations, Lease as _, WriteError};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
@@ -26,6 +26,7 @@ use crate::gather::look::look;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
+use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::outline::outline;
 use crate::plan::purpose::Purpose;
 use crate::plan::request::Task;
@@ -281,6 +282,7 @@ pub async fn end_without_run(
     task: Option<&Task>,
     expected: Option<&str>,
     cluster: &Arc<impl Etcd>,
+    hosts: &impl HostOperations,
     say: &mut impl FnMut(Text),
 ) -> Option<Exit> {
     if !plan.applyable {
@@ -310,7 +312,7 @@ pub async fn end_without_run(
     let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates);
     let is_last_apply = supersedes || has_found_settings;
     if (is_last_apply || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
-        && let Err(why) = update_records(plan, is_last_apply, cluster).await
+        && let Err(why) = update_records(plan, is_last_apply, cluster, hosts).await
     {
         let result = if supersedes {
             "The earlier apply still counts as unfinished"
@@ -368,12 +370,14 @@ async fn update_records(
     plan: &Document,
     is_last_apply: bool,
     cluster: &Arc<impl Etcd>,
+    hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
     let lock = match cluster.try_lock().await? {
         LockAttempt::Taken(lock) => lock,
         LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
     };
-    let written = if is_last_apply { write_unless_stale(plan, &**cluster).await } else { Ok(()) };
+    let written =
+        if is_last_apply { write_unless_stale(plan, &**cluster, hosts).await } else { Ok(()) };
     let flushed = deferred::flush(&**cluster, &plan.base).await.map_err(key_unavailable);
     lock.release().await;
     written.and(flushed)
@@ -390,7 +394,11 @@ async fn record_shortfall(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(
     written.map_err(key_unavailable)
 }
 
-async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), Finding> {
+async fn write_unless_stale(
+    plan: &Document,
+    cluster: &impl Etcd,
+    hosts: &impl HostOperations,
+) -> Result<(), Finding> {
     let now = cluster.look().await.ok();
     let is_current = |now: &Observation| {
         now.cluster_id == plan.base.cluster_id && now.last_apply == plan.base.last_apply
@@ -401,6 +409,10 @@ async fn write_unless_stale(plan: &Document, cluster: &impl Etcd) -> Result<(), 
             "the cluster has changed since this plan was made",
         ));
     };
+    for job in cleanup_jobs(plan) {
+        hosts.forget_obsolete_originals(&job).await?;
+    }
+
     let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
     plan.update_record(&mut settings);
     let earlier = last_apply::change(cluster, &now).await.unwrap_or_default();

@@ -333,6 +333,9 @@ impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
         {
             self.wait_for_end_of_downgrade(to).await;
         }
+        if end.is_ok() && self.history.has_acted {
+            Box::pin(self.forget_obsolete_originals()).await;
+        }
         let recorded = Box::pin(self.record_end(end.is_ok())).await;
         end = end.and(recorded.map_err(Vec::from));
         self.flush_deferred().await;

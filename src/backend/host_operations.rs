@@ -43,6 +43,9 @@ pub trait HostOperations {
     /// The originals that a start will keep on its host. Empty if the driver keeps none.
     fn originals(&self, start: &Job) -> StartOriginals;
 
+    /// Deletes the originals on a job's host that no revert needs any more.
+    fn forget_obsolete_originals(&self, job: &Job) -> impl Future<Output = Result<(), Finding>>;
+
     /// Inspects the data directory of each member in the file.
     fn inspect_disks(&self, topology: &Topology) -> impl Future<Output = DiskInspections>;
 

@@ -170,7 +170,9 @@ impl OneApply<'_> {
 
         let expected = args.expected_ids().next().map(String::as_str);
         let say = &mut |line| console.note(line);
-        if let Some(exit) = end_without_run(plan, input.task(), expected, cluster, say).await {
+        if let Some(exit) =
+            Box::pin(end_without_run(plan, input.task(), expected, cluster, &machines, say)).await
+        {
             if plan.applyable {
                 recorder.record(|result| result.set_unchanged(plan, exit));
                 print_new_cluster_id(plan, args, console);

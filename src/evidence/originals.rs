@@ -162,6 +162,18 @@ impl OriginalsFile {
         self
     }
 
+    /// Forgets the originals that need no start: those restored by hand, and those of dropped settings that someone else
+    /// has overwritten. Otherwise a later edit to etcdplan's old value would look like a change to revert.
+    #[must_use]
+    pub fn without_obsolete(mut self, managed: &ManagedSettings, host: &HostSettings) -> Self {
+        self.0.retain(|key, _| {
+            let is_needed =
+                |it: &HostOriginal| !it.is_overwritten || !managed.dropped.contains(key);
+            managed.named.contains_key(key) || host.originals.get(key).is_some_and(is_needed)
+        });
+        self
+    }
+
     /// Forgets the originals that a start has restored.
     #[must_use]
     pub fn without_restored(mut self, managed: &ManagedSettings) -> Self {

@@ -166,6 +166,7 @@ fn add_notices(
     }
     draft.add(repairs::crash_loop_warnings(draft, seen));
     draft.add(recorded::left_out(draft));
+    draft.add(reverts::without_policy(draft, seen, request));
     // With `policy.syncSettings`, a refusal has said so.
     if !request.syncs_settings || request.change().is_none() {
         draft.add(seen.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));

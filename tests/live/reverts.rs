@@ -100,3 +100,39 @@ fn an_upgrade_is_undone_by_its_old_binary_or_a_downgrade() {
         desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0);
     }
 }
+
+#[test]
+#[ignore = "long"]
+fn a_failed_rename_is_reverted() {
+    let desk = Desk::with_sandbox(&Program::all().pop().unwrap());
+    desk.edit("topology.yaml", "next.yaml", |file| {
+        file["members"][0]["name"] = "renamed".into();
+        file["members"][0]["host"]["env"]["ETCD_AUTH_TOKEN"] = "bogus".into();
+    });
+    let told = desk.run(APPLY, 5);
+
+    desk.edit("topology.yaml", "next.yaml", |_| {});
+    back_out(&desk, &told, "revert the file");
+    desk.run("status -f sandbox/next.yaml", 0);
+    desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0);
+}
+
+#[test]
+#[ignore = "long"]
+fn a_revert_that_drops_the_policy_gets_a_warning() {
+    let desk = Desk::new(&Program::all().pop().unwrap());
+    desk.start_sandbox(1);
+    let apply = || desk.run(&format!("{APPLY} --allow-outage"), 0);
+    desk.edit("topology.yaml", "next.yaml", |file| {
+        file["host"]["env"]["ETCD_MAX_WALS"] = "7".into()
+    });
+    apply();
+
+    desk.edit("topology.yaml", "next.yaml", |file| file["policy"]["syncSettings"] = false.into());
+    let told = apply();
+    assert!(told.contains("ETCD_MAX_WALS") && told.contains("policy.syncSettings"), "{told}");
+
+    desk.edit("topology.yaml", "next.yaml", |_| {});
+    apply();
+    assert_eq!(count_with(&desk, "ETCD_MAX_WALS=7"), 0);
+}

@@ -58,6 +58,11 @@ fn a_value_that_someone_else_wrote_stays(layout: &Layout) {
     apply("--refresh", 0).mentions(&["someone else"]);
     plan("--no-refresh --detailed-exitcode", 0);
     assert!(process(2) == before && layout.settings(2).text.contains("2002"));
+
+    // etcdplan's old value is now the host's own, too.
+    layout.edit(2, |text| text.replace("2002", "2001"));
+    assert!(!plan("", 0).all.contains("No longer in the file"));
+    assert_eq!(bed::run(2, "ls /var/lib/etcdplan/originals").trim(), "");
 }
 
 fn listed_listeners_come_back() {

@@ -385,16 +385,16 @@ impl Life {
             }
         });
         let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
+        let mut hosts = Machines(scene.clone());
         if let Some(exit) =
-            end_without_run(&plan, task, None, &cluster, &mut |line| output.say(line)).await
+            end_without_run(&plan, task, None, &cluster, &hosts, &mut |line| output.say(line)).await
         {
             (output.is_complete, output.findings) = (true, report_of_plan(&plan).findings);
             return Ok(exit);
         }
         let until = until.filter(|until| *until <= plan.steps.len());
         let mut options = RunOptions { until, ..RunOptions::from(&**plan) };
-        let (age, mut hosts) =
-            (if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved }, Machines(scene.clone()));
+        let age = if task.is_some() { PlanAge::Fresh } else { PlanAge::Saved };
         check_before_first_step(&plan, age, &*cluster, &mut hosts, output).await?;
         let disks = prepare_recovery(&plan, &mut options, &*cluster, &hosts, output).await?;
         let mut flags =

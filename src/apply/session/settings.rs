@@ -15,6 +15,7 @@ use crate::cluster::op::Op;
 use crate::config::Values;
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::settings_record::SettingsRecord;
+use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::job::Job;
 use crate::topology::MemberSpec;
 
@@ -116,6 +117,21 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                     let dropped = self.plan.managed_settings(step).dropped;
                     self.record.settings.current.forget_reverted(id, &dropped);
                 }
+            }
+        }
+    }
+
+    /// Cleans up the hosts whose dropped settings needed no start.
+    pub(super) async fn forget_obsolete_originals(&mut self) {
+        for job in cleanup_jobs(self.plan) {
+            if self.progress.seen.members.iter().any(|it| self.plan.name(it) == job.member)
+                && let Err(why) = self.backend.hosts().forget_obsolete_originals(&job).await
+            {
+                self.show(format!(
+                    "the host of {} keeps outdated originals: {}",
+                    job.member,
+                    why.message.as_str()
+                ));
             }
         }
     }

@@ -39,6 +39,10 @@ impl HostOperations for Machines {
         self.originals(start)
     }
 
+    async fn forget_obsolete_originals(&self, job: &Job) -> Result<(), Finding> {
+        Box::pin(self.forget_obsolete_originals(job)).await
+    }
+
     async fn inspect_disks(&self, topology: &Topology) -> DiskInspections {
         self.inspect_disks(topology).await
     }

@@ -27,6 +27,12 @@ impl ProcessDriver {
         LocalSettings { current, file }
     }
 
+    pub(in crate::machines) fn forget_obsolete_originals(&self, job: &Job) -> Result<(), Finding> {
+        let local = self.settings(job);
+        let host = local.redacted();
+        self.store_originals(job, &local.file.without_obsolete(&job.managed, &host))
+    }
+
     pub(super) fn store_originals(&self, job: &Job, file: &OriginalsFile) -> Result<(), Finding> {
         let folder = self.folder_of(job.name());
         let mut stored = store(&folder, file);
@@ -45,8 +51,9 @@ impl ProcessDriver {
 
     /// The folder of a member that the job renames.
     fn former_folder(&self, job: &Job) -> Option<PathBuf> {
-        let name = job.live.as_ref()?.name.as_ref()?;
-        (name != job.name()).then(|| self.folder_of(name))
+        let previous = self.folders(job).previous?;
+        let folder = previous.parent()?;
+        (folder != self.folder_of(job.name())).then(|| folder.to_owned())
     }
 }
 

@@ -118,6 +118,16 @@ impl SshDriver {
         Ok(())
     }
 
+    pub(in crate::machines) async fn forget_obsolete_originals(
+        &self,
+        job: &Job,
+    ) -> Result<(), Finding> {
+        let Some(originals) = self.probe(job).await?.originals_after_cleanup(job) else {
+            return Ok(());
+        };
+        self.client.run(&Script::store_originals(job, originals), &mut drop).await
+    }
+
     pub(in crate::machines) fn data_directory(&self, job: &Job) -> Option<String> {
         Some(self.gathered.hosts.facts_of(job)?.data.path.clone())
     }

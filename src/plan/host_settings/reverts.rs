@@ -8,6 +8,7 @@ use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::config::Key;
 use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::given_settings::settings_of;
 use crate::evidence::hosts::{Sites, covers};
 use crate::evidence::originals::{HostSettings, is_placeholder};
 use crate::evidence::recording::Recording;
@@ -18,6 +19,7 @@ use crate::plan::diff::pair::fits;
 use crate::plan::document::Document;
 use crate::plan::draft::Draft;
 use crate::plan::host_settings::{names_a_file, urls};
+use crate::plan::job::Job;
 use crate::plan::request::Request;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
@@ -119,6 +121,63 @@ pub(super) fn add_found_originals(
             base.originals.insert(id, key, kept.map_or(named, |original| &original.value));
         }
     }
+}
+
+/// A job for each member that may have obsolete originals, because the plan has settled a setting without a start.
+pub(crate) fn cleanup_jobs(plan: &Document) -> Vec<Job> {
+    let Some(base) = plan.settings_base() else { return Vec::new() };
+    let has_read_hosts = plan.sites().is_some() || plan.topology.driver.capabilities().runs_locally;
+    if !has_read_hosts || !keeps_originals(&plan.topology) {
+        return Vec::new();
+    }
+
+    let mut jobs = Vec::new();
+    for member in &plan.base.members {
+        let mut job = Job::start_of(plan, None, member, &plan.base);
+        let left_alone = base.left_alone.get(&member.id);
+        let is_settled = left_alone.is_some() || base.found.contains(&member.id);
+        let is_started = plan.steps_of(&job.member).any(|step| step.op().applies_settings());
+        if let Some(entry) = &job.entry
+            && is_settled
+            && !is_started
+        {
+            job.managed.named = settings_of(entry);
+            job.managed.dropped.extend(left_alone.into_iter().flat_map(|it| it.keys().cloned()));
+            jobs.push(job);
+        }
+    }
+    jobs
+}
+
+/// Warns of the dropped settings that stay in effect, because the file has also dropped the policy that reverts them.
+pub(in crate::plan) fn without_policy(
+    plan: &Document,
+    seen: &Recording,
+    request: &Request,
+) -> Option<Finding> {
+    if request.syncs_settings || request.change().is_none() {
+        return None;
+    }
+
+    let record = seen.evidence.recorded_settings();
+    let mut kept = BTreeSet::new();
+    for entry in &plan.topology.members {
+        for member in seen.live.members.iter().filter(|member| fits(entry, member)) {
+            for key in record.dropped(member.id, entry) {
+                let original = record.originals.get(member.id, &key);
+                if original.is_some() && !key.is_same(original, record.given.get(member.id, &key)) {
+                    kept.insert(format!("`{key}`"));
+                }
+            }
+        }
+    }
+
+    let message = "the file has dropped settings that an earlier apply wrote, and this plan does not revert them";
+    (!kept.is_empty()).then(|| {
+        Finding::warning(code::OTHER_SETTINGS, message)
+            .details(kept)
+            .help("to revert them, set `policy.syncSettings: true`")
+    })
 }
 
 fn probed_settings(sites: &Sites, id: MemberId) -> Option<HostSettings> {

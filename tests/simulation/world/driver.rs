@@ -418,6 +418,15 @@ impl HostOperations for Machines {
             .unwrap_or_default()
     }
 
+    async fn forget_obsolete_originals(&self, job: &Job) -> Result<(), Finding> {
+        self.0.with(|state| {
+            let host = state.world.reach(&job.place().host)?;
+            let settings = host.local_settings().redacted();
+            host.originals = host.originals.clone().without_obsolete(&job.managed, &settings);
+            Ok(())
+        })
+    }
+
     async fn check_started(&self, start: &Job) -> Result<(), Finding> {
         self.0.with(|state| {
             let host = state.world.host(host_number(&start.place().host));

@@ -63,8 +63,24 @@ impl Probed<'_> {
         &self,
         start: &Job,
     ) -> Option<OriginalsWrite> {
+        self.edit_originals(|file| file.without_restored(&start.managed))
+    }
+
+    /// The originals without the obsolete ones. `None`: there are none of those.
+    pub(in crate::machines::ssh) fn originals_after_cleanup(
+        &self,
+        job: &Job,
+    ) -> Option<OriginalsWrite> {
+        let host = self.facts.host_settings()?;
+        self.edit_originals(|file| file.without_obsolete(&job.managed, &host))
+    }
+
+    fn edit_originals(
+        &self,
+        edit: impl FnOnce(OriginalsFile) -> OriginalsFile,
+    ) -> Option<OriginalsWrite> {
         let before = self.inventory.originals_of(&self.facts);
-        let after = before.clone().without_restored(&start.managed);
+        let after = edit(before.clone());
         let name = file_name(&self.facts)?;
         (before != after).then_some(OriginalsWrite { name, before, after })
     }
