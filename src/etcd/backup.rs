@@ -113,14 +113,22 @@ impl Cluster {
         Ok(self.ask(endpoint, SILENCE, snapshot).await.map_err(|error| error_message(&error))?)
     }
 
-    /// etcd may refuse a snapshot only in place of its first part.
+    /// Receives the next part of a snapshot. etcd may send a refusal in place of the first one.
     async fn next_part(
         &self,
         endpoint: &Url,
         snapshot: &mut SnapshotStreaming,
     ) -> Result<Option<SnapshotResponse>> {
         let part = with_timeout(SILENCE, snapshot.message()).await;
-        Ok(part.map_err(|error| error_message(&self.naming_user(endpoint, error)))?)
+        let part = part.map_err(|error| error_message(&self.naming_user(endpoint, error)))?;
+
+        // If etcd cannot read its database file, it sends empty parts forever.
+        if part.as_ref().is_some_and(|it| it.blob().is_empty() && it.remaining_bytes() > 0) {
+            return Err(
+                "etcd has stopped sending data; check that its database file still exists".into()
+            );
+        }
+        Ok(part)
     }
 }
 
