@@ -26,7 +26,7 @@ use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::action::{Action, MemberCall};
-use crate::cluster::member::{ClusterId, MemberId};
+use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::AlarmKind;
 use crate::etcd::LockAttempt;
@@ -68,6 +68,9 @@ pub trait Backend {
 
     /// When an earlier run on this machine has finished the plan, if its journal says so.
     fn finished_at(&self) -> Option<&str>;
+
+    /// When earlier runs of the plan on this machine first stopped each member, in seconds since 1970.
+    fn earlier_stops(&self) -> BTreeMap<Name, i64>;
 }
 
 /// What a run writes to its journal.
@@ -130,6 +133,9 @@ pub trait Etcd: Clock + Sized {
 
     /// The revision of the member at an endpoint.
     fn revision(&self, endpoint: &Url) -> impl Future<Output = Option<u64>>;
+
+    /// How many keys the member at an endpoint has.
+    fn count_keys(&self, endpoint: &Url) -> impl Future<Output = Option<u64>>;
 
     /// Compares the members' data as far as that is cheap.
     fn compare(&self, live: &Observation) -> impl Future<Output = Comparison>;

@@ -24,6 +24,7 @@ pub(crate) mod process;
 pub(crate) mod reboots;
 pub(crate) mod recording;
 pub(crate) mod remains;
+pub(crate) mod restored_data;
 pub(crate) mod reviewed_scope;
 pub(crate) mod secret_values;
 pub(crate) mod settings_record;

@@ -69,6 +69,7 @@ pub use crate::evidence::originals::{
 pub use crate::evidence::process::{ProcessCounters, ProcessIds};
 pub use crate::evidence::reboots::BootId;
 pub use crate::evidence::remains::BackupFacts;
+pub use crate::evidence::restored_data::{RestoreMarker, UnstartedRestore};
 pub use crate::evidence::settings_record::SettingsBase;
 pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
 pub use crate::gather::status::status_findings;

@@ -32,6 +32,7 @@ use crate::base::finding::{Finding, code};
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log, LogPosition};
 use crate::evidence::hosts::{DataDirectory, Owner};
+use crate::evidence::restored_data::{MARKER_FILE, UnstartedRestore};
 use crate::evidence::v2::{Inspection, V2Keys};
 
 use bbolt::BoltDatabase;
@@ -63,11 +64,25 @@ pub(crate) fn is_in_use(data_dir: &Path) -> bool {
     is_locked(&data_dir.join("member/snap/db")).unwrap_or(false)
 }
 
-/// Adds the owner and the first request of the WAL to a data directory, from the first bytes of that WAL.
-pub(crate) fn with_log(directory: DataDirectory, head: &[u8]) -> DataDirectory {
+/// Adds the owner and the first request of the WAL to a data directory, from the first bytes of that WAL. `marker` has
+/// the content of the restore marker, if there is one.
+pub(crate) fn with_log(directory: DataDirectory, head: &[u8], marker: &[u8]) -> DataDirectory {
     let wal = Wal::read_head(head);
     let owner = wal.owner.map(|(member, cluster)| Owner { member, cluster });
-    DataDirectory { owner, first_entry: wal.log.beginning.map(Into::into), ..directory }
+    let unstarted_restore = unstarted_restore(&wal.log, marker, !directory.aside.is_empty());
+    DataDirectory {
+        owner,
+        first_entry: wal.log.beginning.map(Into::into),
+        unstarted_restore,
+        ..directory
+    }
+}
+
+/// Recognizes restored data on which etcd has never started: its log has only the entry that adds its one member.
+fn unstarted_restore(log: &Log, marker: &[u8], has_renamed_data: bool) -> Option<UnstartedRestore> {
+    let marker = serde_json::from_slice(marker).ok();
+    let is_unstarted = log.end() == LogPosition { term: 1, index: 1 };
+    (is_unstarted && (marker.is_some() || has_renamed_data)).then_some(UnstartedRestore { marker })
 }
 
 /// Where the parts of a member's data are.
@@ -87,9 +102,21 @@ impl Directories {
     ) -> Result<Option<(Self, Inspection)>, Finding> {
         let candidates = Self::candidates(data_dir, wal_dir).map_err(unreadable(data_dir))?;
         let found = candidates.into_iter().map(|place| Ok(place.read()?.map(|disk| (place, disk))));
-        let found = found.collect::<Result<Vec<_>, Finding>>()?.into_iter().flatten();
+        let mut found: Vec<_> =
+            found.filter_map(Result::transpose).collect::<Result<_, Finding>>()?;
         let begun = |place: &Self| fs::metadata(&place.wal).and_then(|wal| wal.modified()).ok();
-        Ok(found.max_by_key(|(place, _)| (!place.is_aside, begun(place))))
+        found.sort_by_cached_key(|(place, _)| (!place.is_aside, begun(place)));
+        let Some((place, mut newest)) = found.pop() else { return Ok(None) };
+
+        if newest.disk.state == DiskState::Stopped && newest.disk.flaw.is_none() {
+            let marker = fs::read(place.snapshots.with_file_name(MARKER_FILE)).unwrap_or_default();
+            newest.unstarted_restore =
+                unstarted_restore(&newest.disk.log, &marker, !found.is_empty());
+        }
+        if newest.unstarted_restore.is_some() {
+            newest.replaced = found.pop().map(|(_, old)| old.into());
+        }
+        Ok(Some((place, newest)))
     }
 
     fn candidates(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Vec<Self>> {
@@ -150,9 +177,9 @@ impl Directories {
                 disk,
                 v2_keys,
                 revision,
-                stale_members: Vec::new(),
                 has_incomplete_log: true,
                 database: in_database,
+                ..Inspection::default()
             }));
         }
         // The WAL's commit index can lag. Every entry applied to the database is committed too.
@@ -174,6 +201,7 @@ impl Directories {
             stale_members,
             has_incomplete_log: wal.is_damaged || wal.has_remainder,
             database: in_database,
+            ..Inspection::default()
         }))
     }
 

@@ -1,5 +1,6 @@
 //! What a run on real servers and hosts is given. `session/` makes every decision, and `backend/live/` acts.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use tokio::sync::watch;
 use crate::backend::journal::Journal;
 use crate::backend::{Backend, JournalLine};
 use crate::base::finding::Finding;
+use crate::cluster::member::Name;
 use crate::etcd::Cluster;
 use crate::machines::Machines;
 
@@ -52,6 +54,10 @@ impl Backend for Access {
             JournalLine::Fact(fact) => self.journal.write(fact),
             JournalLine::Remark(text) => self.journal.remark(text),
         }
+    }
+
+    fn earlier_stops(&self) -> BTreeMap<Name, i64> {
+        self.journal.earlier_stops.clone()
     }
 
     fn finished_at(&self) -> Option<&str> {

@@ -1,6 +1,7 @@
 //! One run of a plan, with all that surrounds its actions: the lock, the intent, the evidence, the preparations and the
 //! hooks. `run/` says which action comes next, and `chores.rs` what is due before it.
 
+mod abandoned_restore;
 pub(crate) mod aftermath;
 mod api_servers;
 mod canaries;
@@ -48,6 +49,7 @@ use crate::plan::document::Document;
 use crate::plan::preparation::Prepared;
 use crate::plan::progress::Progress;
 
+use abandoned_restore::StoppedMembers;
 use aftermath::Aftermath;
 use chores::{Chore, ChoreState, RunPhase};
 use deadline::{Deadline, RunLimits};
@@ -122,6 +124,7 @@ pub async fn run_session<B: Backend>(
         record: RecordState::default(),
         history: History::default(),
     };
+    session.history.stopped.since = session.backend.earlier_stops();
     session.chores.api_servers.known = session.backend.hosts().control_plane();
     let shown = plan.as_checked(Vec::new(), checked);
     session.chores.changed.canaries = shown.canaries().into_iter().cloned().collect();
@@ -176,6 +179,7 @@ struct History {
     last_start: Option<LastStarted>,
     /// A warning for each start whose settings could not be read.
     unverified: Vec<Finding>,
+    stopped: StoppedMembers,
 }
 
 impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
@@ -184,6 +188,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         // Before the observation, which must be fresh.
         let exit = Box::pin(self.detect_exit()).await;
         let peers_have_connected = Box::pin(self.peers_have_connected()).await;
+        Box::pin(self.read_stopped_hosts()).await;
         let mut since = self.now();
         let cluster = Box::pin(self.see_past_reboots()).await;
         Box::pin(self.check_changed_members(since, cluster.is_ok())).await;
@@ -281,6 +286,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             Event::Script(script) => Fact::Script(script.without_secrets().to_owned()),
             Event::Look(done, _) => {
                 self.history.steps_done = done;
+                self.note_stops();
                 return Ok(());
             }
             Event::Output(_) | Event::Wait(_) => return Ok(()),

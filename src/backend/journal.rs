@@ -1,10 +1,11 @@
 //! The journal of a run: what was done and when. Each entry is one line, and is synced to disk before the run
 //! continues.
 //!
-//! The file is `$XDG_STATE_HOME/etcdplan/<cluster id>/<plan id>.jsonl`. A run reads only whether its plan has
-//! finished before, which no member can tell it during an outage. No run needs the journal to continue.
+//! The file is `$XDG_STATE_HOME/etcdplan/<cluster id>/<plan id>.jsonl`. A run reads it only to refuse a plan that has
+//! finished or was backed out of, which no member can tell it during an outage. No run needs the journal to continue.
 //! `deferred.json` in the same folder has the records that the cluster could not take.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -15,12 +16,13 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
-use crate::base::amount::now;
+use crate::base::amount::{now, seconds};
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::base::state_folder::state_folder;
 use crate::cluster::action::Action;
-use crate::cluster::member::ClusterId;
+use crate::cluster::member::{ClusterId, Name};
+use crate::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::document::Document;
 
@@ -35,11 +37,13 @@ pub struct Journal {
     unclear: Vec<Fact>,
     /// When an earlier run has done every step.
     finished_at: Option<String>,
+    /// When earlier runs first stopped each member, in seconds since 1970.
+    pub(crate) earlier_stops: BTreeMap<Name, i64>,
     /// `None` for a run that a program has started through the library.
     pub(crate) invocation: Option<Invocation>,
 }
 
-/// The command that continues a run, and where it was typed.
+/// The command line of a run, and where it was typed. It is history, and never offered as advice.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Invocation {
     pub command: String,
@@ -141,12 +145,14 @@ impl Journal {
             Ok((file, JournalEntry::read(&String::from_utf8_lossy(&earlier))))
         };
         let (file, earlier) = open().map_err(|error| unwritten(&path, &error))?;
+        let earlier_stops = stops(&earlier);
         let end = earlier.into_iter().find(|entry| entry.fact == Fact::End(Vec::new()));
         Ok(Self {
             path,
             file,
             unclear: Vec::new(),
             finished_at: end.map(|entry| entry.at),
+            earlier_stops,
             invocation: None,
         })
     }
@@ -240,6 +246,20 @@ impl fmt::Display for Fact {
             Self::End(findings) => findings.iter().try_for_each(|finding| writeln!(f, "{finding}")),
         }
     }
+}
+
+/// When a driver first stopped each member. A script that was only printed proves nothing.
+fn stops(entries: &[JournalEntry]) -> BTreeMap<Name, i64> {
+    let mut stops = BTreeMap::new();
+    for (request, answer) in entries.iter().zip(entries.iter().skip(1)) {
+        if let (Fact::Act(action), Fact::Answer(None)) = (&request.fact, &answer.fact)
+            && matches!(action.op(), Op::Stop { .. })
+            && let Some(time) = seconds(&answer.at)
+        {
+            stops.entry(action.member.clone()).or_insert(time);
+        }
+    }
+    stops
 }
 
 /// Where journals are: `$XDG_STATE_HOME/etcdplan`, by default `~/.local/state/etcdplan`.

@@ -29,11 +29,13 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, Wanted};
 use crate::cli::plan::{plan_file, print, request};
 use crate::cli::progress::ProgressView;
+use crate::cli::recover::saved_backup;
 use crate::cli::{Exit, activity, block_on, fleet};
 use crate::etcd::Cluster;
 use crate::evidence::hosts::HostSection;
 use crate::gather::look::look;
 use crate::gather::planning::EvidenceFlags;
+use crate::gather::remains::current_loss;
 use crate::machines::Machines;
 use crate::plan::Plan;
 use crate::plan::document::Document;
@@ -201,6 +203,11 @@ impl OneApply<'_> {
         }
         let options = options(self.args, plan)?;
         check_before_first_step(plan, age, cluster, machines, checks).await?;
+
+        if let Some(path) = plan.lossy_backup() {
+            let backup = saved_backup(path);
+            checks.warnings.push(Box::pin(current_loss(plan, backup, cluster, &*machines)).await);
+        }
         Ok(options)
     }
 

@@ -2,7 +2,7 @@
 
 mod names_and_retention;
 mod newest;
-mod parsed_name;
+pub(super) mod parsed_name;
 pub(super) mod verify;
 
 use std::fs;

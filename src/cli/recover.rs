@@ -6,6 +6,7 @@ use std::path::absolute;
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
 use crate::cli::args::{DataDir, Format, Recover, Salvage};
+use crate::cli::backup::parsed_name::exact_time;
 use crate::cli::backup::verify::read_back;
 use crate::cli::console::Console;
 use crate::cli::file::Wanted;
@@ -23,7 +24,9 @@ use crate::gather::remains::survey;
 use crate::plan::advice::make_with_advice;
 use crate::plan::request::{Request, Task};
 use crate::report::{Depth, text};
-use crate::storage::{Contents, Replay, UnpackedBackup, contents, inspection, possible_loss};
+use crate::storage::{
+    Contents, Replay, UnpackedBackup, contents, count_keys, inspection, possible_loss,
+};
 use crate::topology::Driver;
 
 /// `etcdplan recover`: surveys the surviving members and disks, and plans a recovery. Changes nothing.
@@ -109,6 +112,7 @@ fn gather(
                 .await?;
         // The hosts are read again only if a restore may be half done.
         let is_restore = remains.survey.disks().any(|it| it.state == DiskState::PutAside)
+            || remains.half_done_restore.is_some()
             || remains.hosts.api_servers.values().any(|it| it.is_stopped);
         let reports = if is_restore { machines.examine(&<_>::default()).await } else { Vec::new() };
         Ok((remains, Sites(reports.into_iter().map(|it| it.site).collect())))
@@ -134,7 +138,25 @@ fn backup(args: &Recover, driver: &Driver) -> Result<Option<(Backup, Contents)>,
     if args.foreign_backup {
         backup.members.clear();
     }
-    Ok(Some((backup, contents(file.path())?)))
+    Ok(Some((backup, described(&file)?)))
+}
+
+/// The backup of a saved plan. It is not verified here, and may be missing if its host already has it.
+pub(super) fn saved_backup(path: &str) -> RecoveryEvidence {
+    let mut remains = RecoveryEvidence::default();
+    if let Ok(contents) = UnpackedBackup::open(path.as_ref()).and_then(|file| described(&file)) {
+        remains.survey.backup = Some(Backup { members: contents.members(), ..Backup::default() });
+        remains.backup = Some(contents.facts);
+    }
+    remains
+}
+
+/// What a backup holds, with its key count and date.
+fn described(file: &UnpackedBackup) -> Result<Contents, Finding> {
+    let mut contents = contents(file.path())?;
+    contents.facts.keys = file.scan(count_keys).ok();
+    contents.facts.taken_at = exact_time(file.source());
+    Ok(contents)
 }
 
 /// `etcdplan inspect`: what a data directory holds, as JSON for people and for `recover --disk`.

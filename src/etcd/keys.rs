@@ -31,6 +31,13 @@ pub enum WriteError {
 }
 
 impl Cluster {
+    /// Counts all keys of one member, which needs no quorum.
+    pub(crate) async fn count_keys(&self, endpoint: &Url) -> Option<u64> {
+        let range = GetOptions::new().with_all_keys().with_count_only().with_serializable();
+        let get = async |mut client: Client| client.get("", Some(range.clone())).await;
+        self.ask(endpoint, timeouts::KEY, get).await.ok()?.count().try_into().ok()
+    }
+
     /// Without a quorum, a member answers from its own data.
     pub(crate) async fn read_keys(
         &self,

@@ -7,8 +7,9 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
-use crate::cluster::survey::Survey;
+use crate::cluster::survey::{Disk, Survey};
 use crate::evidence::disks::HostStates;
+use crate::evidence::restored_data::UnstartedRestore;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::{StoredState, V2KeysReport};
 
@@ -29,9 +30,24 @@ pub struct RecoveryEvidence {
     pub(crate) databases: BTreeMap<Name, StoredState>,
     /// What is known of the backup.
     pub backup: Option<BackupFacts>,
+    /// How many keys the cluster has. Members are asked only if there is a backup.
+    pub(crate) keys: Option<u64>,
+    pub(crate) half_done_restore: Option<HalfDoneRestore>,
 }
 
-/// What decides whether etcd can serve a backup.
+/// A restore that was interrupted before its first start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct HalfDoneRestore {
+    /// The member whose host has the restored data.
+    pub member: Name,
+    pub data: UnstartedRestore,
+    /// The revision of that data, which the restore may have raised.
+    pub revision: Option<u64>,
+    /// The old data on the same host.
+    pub replaced: Option<Disk>,
+}
+
+/// What a backup holds, and what decides whether etcd can serve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackupFacts {
     /// The revision that etcd has when it starts on this database.
@@ -44,6 +60,10 @@ pub struct BackupFacts {
     pub is_downgrading: bool,
     /// Whether authentication is enabled.
     pub has_authentication: bool,
+    /// How many keys it has, if they were counted.
+    pub keys: Option<u64>,
+    /// When it was taken, in seconds since 1970, if its name says so.
+    pub taken_at: Option<i64>,
 }
 
 impl RecoveryEvidence {
@@ -58,6 +78,15 @@ impl RecoveryEvidence {
                 .live
                 .iter()
                 .any(|live| live.disturbances.contains_key(&Disturbance::Downgrade))
+    }
+
+    /// The survey as it was before a half-done restore created its data.
+    pub(crate) fn survey_before_restore(&self) -> Survey {
+        let mut survey = self.survey.clone();
+        if let Some(restore) = &self.half_done_restore {
+            survey.disks.insert(restore.member.clone(), restore.replaced.clone());
+        }
+        survey
     }
 
     pub(crate) fn revisions(&self) -> Option<Revisions> {

@@ -10,6 +10,7 @@ use crate::base::json;
 use crate::base::version::Version;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::survey::Disk;
+use crate::evidence::restored_data::UnstartedRestore;
 use crate::topology::Topology;
 
 /// The first version that does not start on data with such keys.
@@ -29,7 +30,7 @@ pub enum V2Keys {
 }
 
 /// All that `etcdplan inspect` prints about a data directory.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Inspection {
     /// Its owner, its log and its member list.
@@ -49,6 +50,12 @@ pub struct Inspection {
     /// What its database says about the cluster.
     #[serde(flatten)]
     pub database: StoredState,
+    /// Present if the data was restored, and etcd has never started on it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unstarted_restore: Option<UnstartedRestore>,
+    /// The old data that such a restore has renamed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<Box<Self>>,
 }
 
 /// What a database says about its cluster. All is absent if the database cannot be read.
@@ -78,9 +85,16 @@ impl Inspection {
             v2_keys: V2Keys,
             revision: Option<u64>,
             stale_members: Vec<MemberId>,
+            unstarted_restore: Option<UnstartedRestore>,
+            replaced: Option<serde_json::Value>,
         }
         let database = json::read(text).unwrap_or_default();
-        let Fields { v2_keys, revision, stale_members } = json::read(text).unwrap_or_default();
+        let Fields { v2_keys, revision, stale_members, unstarted_restore, replaced } =
+            json::read(text).unwrap_or_default();
+        let replaced = match replaced {
+            Some(old) => Self::from_json(member, &old.to_string())?.map(Box::new),
+            None => None,
+        };
         Ok(Disk::from_json(member, text)?.map(|disk| Self {
             disk,
             v2_keys,
@@ -88,6 +102,8 @@ impl Inspection {
             stale_members,
             has_incomplete_log: false,
             database,
+            unstarted_restore,
+            replaced,
         }))
     }
 }

@@ -69,6 +69,10 @@ pub async fn plan_live(
     // The command that ends an outage is advised only once its own plan is accepted.
     let Some(start) = outage::request_to_start(&made, topology, request) else { return made };
     match Box::pin(gather_and_plan(topology, &start, flags, cluster, hosts)).await {
+        Ok(plan) if plan.starts_restored_data() => outage::with_first_hint(
+            made,
+            Hint::ask_doctor("a restore has not finished, so see how to continue it or back out"),
+        ),
         Ok(plan) if plan.applyable && plan.is_recovery() => outage::advise_start(made),
         Ok(_) | Err(_) => made,
     }

@@ -15,10 +15,13 @@ use crate::cluster::survey::{DiskState, Survey};
 use crate::etcd::backup_source;
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::recording::Recording;
-use crate::evidence::remains::RecoveryEvidence;
+use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{START, look_until_settled, while_counting_traffic};
+use crate::plan::document::Document;
 use crate::plan::make::make;
+use crate::plan::purpose::Purpose;
+use crate::plan::recovery::loss;
 use crate::plan::request::{Request, Task};
 use crate::topology::{MemberSpec, Topology};
 
@@ -42,36 +45,68 @@ pub async fn survey(
     disks.failures.retain(|name, _| !is_lost(name));
     on_failures(disks.failures.values().cloned().map(Finding::into_warning).collect());
     disks.inspections.extend(by_hand);
-    let on_disks = add_disks(&mut remains, disks);
-    let served = add_members(&mut remains, topology, cluster, began).await?;
-    remains.revision = served.max(on_disks);
+    add_disks(&mut remains, disks);
+    add_members(&mut remains, topology, cluster, began).await?;
     Ok(remains)
 }
 
-/// Returns the highest revision on any disk.
-pub(crate) fn add_disks(remains: &mut RecoveryEvidence, disks: DiskInspections) -> Option<u64> {
-    let revision = disks.inspections.values().flatten().filter_map(|found| found.revision).max();
-    for (member, found) in disks.inspections {
-        if let Some(found) = &found {
-            let name = format!("the disk of `{member}`");
-            remains.v2_keys.push(V2KeysReport { name, keys: found.v2_keys });
-            remains.databases.insert(member.clone(), found.database);
-        }
-        remains.survey.disks.insert(member, found.map(|found| found.disk));
-    }
+/// Adds the inspections, and the highest revision on any disk that has served.
+pub(crate) fn add_disks(remains: &mut RecoveryEvidence, disks: DiskInspections) {
     remains.hosts = disks.hosts;
-    revision
+    for (member, found) in disks.inspections {
+        remains.survey.disks.insert(member.clone(), found.as_ref().map(|it| it.disk.clone()));
+        let Some(found) = found else { continue };
+        remains.databases.insert(member.clone(), found.database);
+
+        let served = if found.unstarted_restore.is_some() {
+            found.replaced.as_deref()
+        } else {
+            Some(&found)
+        };
+        if let Some(served) = served {
+            let name = format!("the disk of `{member}`");
+            remains.v2_keys.push(V2KeysReport { name, keys: served.v2_keys });
+            remains.revision = remains.revision.max(served.revision);
+        }
+
+        if let Some(data) = found.unstarted_restore {
+            let (revision, replaced) = (found.revision, found.replaced.map(|old| old.disk));
+            remains.half_done_restore = Some(HalfDoneRestore { member, data, revision, replaced });
+        }
+    }
 }
 
-/// Asks every member that a disk or the backup lists: it may have moved, or be missing from the file. Returns the
-/// revision of the cluster, if a member tells it.
+/// What a saved plan's restore would lose now. `remains` has its backup, unless that can no longer be read.
+pub(crate) async fn current_loss(
+    plan: &Document,
+    mut remains: RecoveryEvidence,
+    cluster: &impl Etcd,
+    hosts: &impl HostOperations,
+) -> Finding {
+    // A recovery is not delayed by asking members that were down.
+    let is_roll_back = plan.purpose() == Purpose::RollBack;
+    if is_roll_back
+        && let Ok(live) = cluster.look().await
+        && live.cluster_id == plan.base.cluster_id
+        && live.standing().has_quorum()
+    {
+        add_revision_and_keys(&mut remains, cluster, &live).await;
+        remains.survey.live = Some(live);
+    } else {
+        add_disks(&mut remains, hosts.inspect_disks(&plan.topology).await);
+    }
+
+    if is_roll_back { loss::of_roll_back(&remains) } else { loss::of_restore(&remains) }
+}
+
+/// Asks every member that a disk or the backup lists: it may have moved, or be missing from the file.
 async fn add_members(
     remains: &mut RecoveryEvidence,
     topology: &Topology,
     cluster: &impl Etcd,
     began: Duration,
-) -> Result<Option<u64>, Vec<Finding>> {
-    let lost = lost_cluster(topology, &remains.survey);
+) -> Result<(), Vec<Finding>> {
+    let lost = lost_cluster(topology, &remains.survey_before_restore());
     let on_disks = remains.survey.disks().flat_map(|disk| disk.lists.iter().flatten());
     let listed = on_disks.flat_map(|member| &member.client_urls);
     let listed = listed.cloned().chain(client_urls_to_ask(&lost, topology));
@@ -88,15 +123,16 @@ async fn add_members(
     let live = match look_until_settled(&cluster, waited, &mut |_| {}).await {
         Ok(live) => live,
         // Continue only if no member answers. A member that rejects us may be alive.
-        Err(findings) if findings.iter().all(is_no_answer) => return Ok(None),
+        Err(findings) if findings.iter().all(is_no_answer) => return Ok(()),
         Err(findings) => return Err(findings),
     };
     remains.silence = cluster.silence();
     remains.v2_keys.extend(cluster.v2_keys(&live).await);
-    let revision =
-        if remains.survey.backup.is_some() { revision(&cluster, &live).await } else { None };
+    if remains.survey.backup.is_some() {
+        add_revision_and_keys(remains, &cluster, &live).await;
+    }
     remains.survey.live = Some(live);
-    Ok(revision)
+    Ok(())
 }
 
 /// Where the members of a lost cluster may still answer. The backups of some releases, such as 3.5.16, have no client
@@ -141,7 +177,12 @@ fn lost_cluster(topology: &Topology, survey: &Survey) -> Observation {
     make(topology, &seen, &request).into_plan().base
 }
 
-async fn revision(cluster: &impl Etcd, live: &Observation) -> Option<u64> {
-    let (_, endpoint) = backup_source(live).ok()?;
-    cluster.revision(endpoint).await
+async fn add_revision_and_keys(
+    remains: &mut RecoveryEvidence,
+    cluster: &impl Etcd,
+    live: &Observation,
+) {
+    let Ok((_, endpoint)) = backup_source(live) else { return };
+    let (revision, keys) = tokio::join!(cluster.revision(endpoint), cluster.count_keys(endpoint));
+    (remains.revision, remains.keys) = (remains.revision.max(revision), keys);
 }

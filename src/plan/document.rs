@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Severity, code};
 use crate::base::json;
+use crate::cluster::action::Origin;
 use crate::cluster::member::Name;
+use crate::cluster::op::Op;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{ApiServer, HostSection, MemberChanges, Sites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
@@ -173,6 +175,20 @@ impl Document {
     /// Whether an unfinished apply has left work that this plan does not do.
     pub(crate) fn leaves_earlier_work(&self) -> bool {
         self.findings.iter().any(|finding| finding.code == code::WORK_LEFT)
+    }
+
+    /// Whether the plan starts the data of a half-done restore.
+    pub(crate) fn starts_restored_data(&self) -> bool {
+        self.findings.iter().any(|finding| finding.code == code::STARTS_RESTORED_DATA)
+    }
+
+    /// The path of the backup that the plan restores, if that gives up writes.
+    pub(crate) fn lossy_backup(&self) -> Option<&str> {
+        self.findings.iter().find(|finding| code::BACK_TO_BACKUP.contains(&&*finding.code))?;
+        self.steps.iter().find_map(|step| match step.op() {
+            Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(path.as_str()),
+            _ => None,
+        })
     }
 
     /// Sets the document's format version, and sets its id to the digest of all other fields.

@@ -2,7 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use crate::base::finding::{Finding, permit};
+use crate::base::finding::{Finding, code, permit};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::{Channel, Op};
 use crate::evidence::hosts::HostSection;
@@ -148,9 +148,14 @@ impl Document {
         draft.seal()
     }
 
-    /// The plan as `apply` shows it, with what it has found since the plan was made. It keeps its id.
+    /// The plan as `apply` shows it, with what it has found since the plan was made. It keeps its id. A recomputed loss
+    /// replaces the saved one.
     pub(crate) fn as_checked(&self, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Self {
         let mut shown = Self { hosts: self.hosts.clone().or(hosts), ..self.clone() };
+        let is_loss = |finding: &Finding| code::BACK_TO_BACKUP.contains(&&*finding.code);
+        if warnings.iter().any(is_loss) {
+            shown.plan.findings.retain(|finding| !is_loss(finding));
+        }
         shown.plan.findings.extend(warnings);
         shown
     }

@@ -11,6 +11,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::hosts::{Owner, variables};
 use crate::evidence::originals::ManagedSettings;
+use crate::evidence::restored_data::RestoreMarker;
 use crate::plan::Step;
 use crate::plan::document::Document;
 use crate::plan::host_names::keeping_addresses;
@@ -227,6 +228,18 @@ impl Job {
     /// Whether the job is part of a recovery that replaces the cluster.
     pub(crate) const fn replaces_cluster(&self) -> bool {
         self.kind.replaced_cluster().is_some()
+    }
+
+    /// The marker that the job leaves in the restored data. Returns `None` if it is not a restore.
+    pub fn restore_marker(&self) -> Option<RestoreMarker> {
+        let Op::Restore { token, from, raise_revisions, .. } = self.op() else { return None };
+        let replaces = self.kind.replaced_cluster().and_then(|(old, _)| old.known());
+        Some(RestoreMarker {
+            from: from.clone(),
+            token: token.to_owned(),
+            raise_revisions,
+            replaces,
+        })
     }
 
     /// How messages name the job's member.

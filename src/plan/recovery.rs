@@ -11,6 +11,8 @@ mod backup;
 mod blockers;
 mod choose_survivor;
 mod force_new_cluster;
+mod half_done;
+pub(crate) mod loss;
 mod restart;
 mod restore;
 mod roll_back;
@@ -58,7 +60,12 @@ pub(super) fn propose(
     // The quorum is already lost, or the operator has agreed to end it.
     draft.plan.limits = Limits { allow_outage: true, ..Limits::default() };
 
-    let mut survey = remains.survey.clone();
+    let continued = match means {
+        Means::Any { in_place: false } => half_done::continued(topology, remains),
+        Means::Any { in_place: true } | Means::Start { .. } => None,
+    };
+    let mut survey =
+        if continued.is_some() { remains.survey_before_restore() } else { remains.survey.clone() };
     draft.add(forget_other_clusters(topology, &mut survey));
     let survey = &identified(topology, survey);
     let roster = Roster::new(topology, survey, remains)?;
@@ -80,9 +87,12 @@ pub(super) fn propose(
             Some(members) if survey.backup.is_none() => {
                 restart::propose(draft, &roster, &members, |_| true)?
             }
-            _ => restore::propose(draft, &roster, serving, remains, in_place)?,
+            _ => restore::propose(draft, &roster, serving, continued, in_place)?,
         },
     };
+    if continued.is_none() {
+        proposal.warnings.extend(half_done::start_warning(remains, &proposal.steps));
+    }
     proposal.warnings.extend(backup::check(&roster, remains)?);
     if let Some(refusal) = warnings::unfit_version(topology, remains) {
         return Err(refusal.into());

@@ -115,6 +115,10 @@ fn headline_with_loss(plan: &Document) -> Text {
     if plan.applyable && plan.findings.iter().any(|it| code::BACK_TO_BACKUP.contains(&&*it.code)) {
         return format!("{} You lose all writes after the backup.", counts.as_str()).into();
     }
+    if plan.applyable && plan.starts_restored_data() {
+        return format!("{} You lose the writes that the restored data lacks.", counts.as_str())
+            .into();
+    }
     if plan.applyable && plan.requires().restart_outage {
         return format!("{} {STOPS_WRITES}", counts.as_str()).into();
     }

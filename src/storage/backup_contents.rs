@@ -10,6 +10,7 @@ use super::unpacked_backup::UnpackedBackup;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint, Verb};
+use crate::cluster::survey::ListedMember;
 use crate::evidence::remains::BackupFacts;
 use crate::evidence::v2::StoredState;
 
@@ -43,6 +44,8 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
             size,
             is_downgrading,
             has_authentication,
+            keys: None,
+            taken_at: None,
         },
         // Each key is an `AlarmMember`.
         alarms: database.keys(b"alarm").iter().map(|alarm| number(alarm, 2)).collect(),
@@ -72,6 +75,10 @@ impl Contents {
     pub(crate) fn warnings(&self, user: Option<&str>, password: Option<&str>) -> Vec<Finding> {
         let users = self.facts.has_authentication.then(|| self.users(user, password));
         no_digest(self.facts.size).into_iter().chain(self.alarms()).chain(users).collect()
+    }
+
+    pub(crate) fn members(&self) -> Vec<ListedMember> {
+        self.database.members()
     }
 
     pub(crate) fn alarms(&self) -> impl Iterator<Item = Finding> {

@@ -25,7 +25,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             let message = "checking that the lost members send nothing to the survivors";
             return Err(Finding::not_yet(code::MAY_HAVE_QUORUM, message).into());
         }
-        Ok(self.progress.check_age(cluster)?)
+        let cluster = self.progress.check_age(cluster)?;
+        self.check_is_not_backed_out()?;
+        Ok(cluster)
     }
 
     async fn lock_and_observe(&mut self) -> Result<ClusterModel, Vec<Finding>> {

@@ -74,6 +74,10 @@ impl Etcd for Cluster {
         self.revision(endpoint).await.ok()?.try_into().ok()
     }
 
+    async fn count_keys(&self, endpoint: &Url) -> Option<u64> {
+        self.count_keys(endpoint).await
+    }
+
     async fn compare(&self, live: &Observation) -> Comparison {
         self.compare(live).await
     }

@@ -76,6 +76,8 @@ pub(crate) const ROLLED_BACK: &str = "W0480";
 /// So does a recovery from a backup.
 pub(crate) const RESTORED: &str = "W0482";
 pub(crate) const BACK_TO_BACKUP: [&str; 2] = [ROLLED_BACK, RESTORED];
+/// A plan starts the data of a half-done restore.
+pub(crate) const STARTS_RESTORED_DATA: &str = "W0498";
 /// The next start of a member would force a new cluster.
 pub(crate) const FORCED_AT_NEXT_START: &str = "W0513";
 /// A member's stored settings were edited after it started.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use crate::base::finding::{Finding, code};
 use crate::cli::args::Apply;
 use crate::cli::console::{Console, cancelled};
-use crate::cli::unfinished::commits_restore;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::Step;
@@ -110,7 +109,10 @@ fn loss(plan: &Document) -> Option<String> {
     let deletes =
         |step: &Step| matches!(step.op(), Op::Wipe { .. }) && plan.relocated_by(step).is_none();
     let losses = [
-        (commits_restore(plan).is_some(), "That continues an unfinished restore."),
+        (
+            plan.starts_restored_data(),
+            "That continues an unfinished restore, and loses the writes that its data lacks.",
+        ),
         (restores_backup(plan), "All writes after the backup are lost."),
         (
             !restores_backup(plan) && plan.has_step(Op::replaces_cluster),

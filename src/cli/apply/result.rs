@@ -178,6 +178,10 @@ impl ApplyResult {
     pub(super) fn add_findings(&mut self, findings: &[Finding]) {
         for finding in findings {
             if !self.findings.contains(finding) {
+                // The loss that `apply` has recomputed replaces that of the saved plan.
+                if code::BACK_TO_BACKUP.contains(&&*finding.code) {
+                    self.findings.retain(|saved| saved.code != finding.code);
+                }
                 self.findings.push(finding.clone());
             }
         }

@@ -1,5 +1,7 @@
 //! What the name of a backup tells, whichever program has written it: the cluster, and the time.
 
+use std::path::Path;
+
 use crate::base::amount::seconds;
 use crate::cli::backup::names_and_retention::portable;
 
@@ -22,6 +24,14 @@ pub(super) enum NamedTime {
     Exact(i64),
     /// Other programs do not name their time zone.
     Latest(i64),
+}
+
+/// When a backup was taken, if its name has both the time and the time zone.
+pub(in crate::cli) fn exact_time(backup: &Path) -> Option<i64> {
+    match ParsedName::parse(backup.file_name()?.to_str()?)?.time? {
+        NamedTime::Exact(time) => Some(time),
+        NamedTime::Latest(_) => None,
+    }
 }
 
 impl ParsedName {

@@ -18,6 +18,7 @@ use crate::evidence::hosts::{
     Supervisor, Unsupported,
 };
 use crate::evidence::originals::{HostOriginal, HostSettings};
+use crate::evidence::restored_data::UnstartedRestore;
 
 /// What a probe found for one member on one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -184,6 +185,9 @@ pub(crate) struct DataDirectory {
     pub aside: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub history: Option<History>,
+    /// Present if the data was restored, and etcd has never started on it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unstarted_restore: Option<UnstartedRestore>,
 }
 
 /// It is stored as a pair, which the released `Log` has too.

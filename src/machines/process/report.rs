@@ -12,6 +12,7 @@ use crate::evidence::hosts::{
     DataDirectory, DataState, HostFacts, HostReport, LastStart, OpenFiles, RunState, RunningEtcd,
     Site,
 };
+use crate::evidence::restored_data::MARKER_FILE;
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
 use crate::storage::{self, DatabaseExcerpt, LocalDatabases, add_histories, with_log};
@@ -98,7 +99,8 @@ fn read_headers(path: &str) -> DataDirectory {
     let data = DataDirectory { path: path.into(), real_path: path.into(), aside, ..<_>::default() };
     match head() {
         Ok(head) => {
-            let data = with_log(data, &head);
+            let data =
+                with_log(data, &head, &fs::read(member.join(MARKER_FILE)).unwrap_or_default());
             DataDirectory {
                 state: data.owner.map_or(DataState::Unreadable, |_| DataState::Whole),
                 ..data

@@ -163,6 +163,10 @@ fn recovery_variables(job: &Job, host: &Host) -> Variables {
                 ("NAME", job.name().to_string()),
                 ("PEER_URLS", peer_urls.to_string()),
                 ("TOKEN", token.to_owned()),
+                (
+                    "RESTORE_MARKER",
+                    serde_json::to_string(&job.restore_marker()).unwrap_or_default(),
+                ),
                 ("RAISE", raise_revisions.to_string()),
             ]
         }

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint};
 use crate::cluster::action::Origin;
-use crate::cluster::member::Role;
+use crate::cluster::member::{Name, Role};
 use crate::cluster::survey::{Disk, Flaw};
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::topology::MemberSpec;
@@ -20,8 +20,14 @@ pub(super) struct Survivor<'r> {
     pub from: Origin,
 }
 
-pub(super) fn choose<'r>(roster: &'r Roster<'_>, in_place: bool) -> Result<Survivor<'r>, Finding> {
+/// Chooses the first member. `restored` is the one whose host already has the restored data.
+pub(super) fn choose<'r>(
+    roster: &'r Roster<'_>,
+    restored: Option<&Name>,
+    in_place: bool,
+) -> Result<Survivor<'r>, Finding> {
     let in_file = roster.members.iter().filter_map(|entry| Some((entry, entry.spec?)));
+    let in_file = in_file.filter(|(entry, _)| restored.is_none_or(|name| *name == entry.name));
     let nothing = || {
         let logs = roster.members.iter().filter(|entry| entry.disk.is_some());
         Finding::refusal(code::NOTHING_TO_RESTORE, "there is nothing to restore the cluster from")

@@ -15,9 +15,10 @@ use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::purpose::Purpose;
 use crate::plan::recovery::blockers::{RESTORE, a_disk_is_unseen, check};
 use crate::plan::recovery::choose_survivor::{self, Survivor};
+use crate::plan::recovery::half_done::ContinuedRestore;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::plan::recovery::warnings::{data_was_put_aside, v2_keys_are_lost, what_may_be_lost};
-use crate::plan::recovery::{Beginning, changes, force_new_cluster, roll_back, step, stop};
+use crate::plan::recovery::{Beginning, changes, force_new_cluster, loss, roll_back, step, stop};
 use crate::plan::{Step, assumed_health};
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 
@@ -27,11 +28,13 @@ pub(super) fn propose(
     draft: &mut Draft,
     roster: &Roster<'_>,
     serving: Option<&Observation>,
-    remains: &RecoveryEvidence,
+    continued: Option<ContinuedRestore<'_>>,
     in_place: bool,
 ) -> Result<Proposal, Vec<Finding>> {
+    let remains = roster.remains;
     check(if serving.is_some() { &[a_disk_is_unseen] } else { RESTORE }, roster)?;
-    let Survivor { member: seed, spec, from } = choose_survivor::choose(roster, in_place)?;
+    let Survivor { member: seed, spec, from } =
+        choose_survivor::choose(roster, continued.map(|it| it.member), in_place)?;
     let plan = &mut draft.plan;
     plan.base = roster.observation(true);
     let may_return = |entry: &RosterEntry<'_>| {
@@ -75,7 +78,7 @@ pub(super) fn propose(
     let Beginning { restore, new_member, warning } = if in_place {
         force_new_cluster::beginning(seed, spec)?
     } else {
-        new_cluster(&plan.base, spec, &from, remains)
+        new_cluster(&plan.base, spec, &from, remains, continued)
     };
     let start = Op::Start { at: &spec.place() };
     let begin = [restore, start.on(&seed.name)]
@@ -87,7 +90,7 @@ pub(super) fn propose(
 
     let mut warnings = what_may_be_lost(roster);
     if let Some(lacks) = warnings.first_mut().filter(|_| serving.is_some()) {
-        *lacks = roll_back::warning(remains);
+        *lacks = loss::of_roll_back(remains);
     }
     warnings.extend(data_was_put_aside(roster, seed));
     for (name, warning) in left_out {
@@ -125,13 +128,18 @@ fn new_cluster(
     spec: &MemberSpec,
     from: &Origin,
     remains: &RecoveryEvidence,
+    continued: Option<ContinuedRestore<'_>>,
 ) -> Beginning {
-    // etcd makes the ids from a token that is used once.
-    let time = lost.observed_at.replace(['-', ':'], "");
-    let token = format!("{}-{time}", lost.cluster_id);
+    let (token, raise_revisions) = if let Some(ContinuedRestore { marker, .. }) = continued {
+        (marker.token.clone(), marker.raise_revisions)
+    } else {
+        // etcd makes the ids from a token that is used once.
+        let time = lost.observed_at.replace(['-', ':'], "");
+        let given_up = remains.revisions().map_or(0, Revisions::given_up);
+        (format!("{}-{time}", lost.cluster_id), Revisions::BUMP.saturating_add(given_up))
+    };
     let (new_member, cluster) = first_member(&spec.peer_urls, &token);
-    let raise_revisions =
-        Revisions::BUMP.saturating_add(remains.revisions().map_or(0, Revisions::given_up));
+
     let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
     let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
         .on(&spec.name);

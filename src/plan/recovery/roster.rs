@@ -20,6 +20,7 @@ pub(super) struct Roster<'a> {
     pub topology: &'a Topology,
     pub survey: &'a Survey,
     pub hosts: &'a HostStates,
+    pub remains: &'a RecoveryEvidence,
     /// `--foreign-backup`.
     pub accepts_foreign_backup: bool,
     pub members: Vec<RosterEntry<'a>>,
@@ -109,7 +110,7 @@ impl<'a> Roster<'a> {
             .map(|(id, former)| entry(id.to_string().into(), None, Membership::Former(former)));
         let members = in_file.chain(others).chain(former).collect();
         let (hosts, accepts_foreign_backup) = (&remains.hosts, remains.accepts_foreign_backup);
-        Ok(Self { topology, survey, hosts, accepts_foreign_backup, members })
+        Ok(Self { topology, survey, hosts, remains, accepts_foreign_backup, members })
     }
 
     /// The lost cluster before the first step. With `all`, it includes non-members that have data.

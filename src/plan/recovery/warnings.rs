@@ -6,6 +6,7 @@ use crate::base::version::Version;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::v2::{self, V2KeysReport};
+use crate::plan::recovery::loss;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::topology::Topology;
 
@@ -57,12 +58,7 @@ fn where_damaged_data_ends(entry: &RosterEntry<'_>) -> Option<String> {
 }
 
 fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
-    let newer = roster.members.iter().filter_map(|entry| {
-        let more = entry.disk?.log.last.saturating_sub(backup.index);
-        (more > 0).then(|| format!("`{}` has {more} later entries", entry.name))
-    });
-    let message = "whatever was written after the backup will be lost";
-    let lacks = Finding::warning(code::RESTORED, message).details(newer);
+    let lacks = loss::of_restore(roster.remains);
     let mut listed = roster.members.iter().filter_map(|entry| Some(entry.listed.as_ref()?.id));
     let is_foreign = !roster.accepts_foreign_backup
         && !listed.any(|id| backup.members.iter().any(|member| member.id == id));

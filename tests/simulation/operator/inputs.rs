@@ -70,6 +70,8 @@ pub(super) fn named_remains(flags: &Flags, world: &World) -> Result<RecoveryEvid
         let version = Some(release(replica.version));
         remains.backup = Some(BackupFacts {
             has_authentication: false,
+            keys: None,
+            taken_at: None,
             revision: replica.revision(),
             version,
             size: Size(replica.in_use()),

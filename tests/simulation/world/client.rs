@@ -205,6 +205,10 @@ impl Etcd for Client {
         })
     }
 
+    async fn count_keys(&self, _: &Url) -> Option<u64> {
+        None
+    }
+
     async fn revision(&self, endpoint: &Url) -> Option<u64> {
         self.world(|world| {
             Some(world.hosts[&host_number(endpoint.host())].data.as_ref()?.replica.revision())

@@ -131,6 +131,9 @@ directory() (
   data
   printf 'log %s\n' "${begin:-}"
   [ ! -e "$1/member/snap/db" ] || stat -L -c 'file %d:%i' "$1/member/snap/db"
+  if [ -f "$1/member/restored.json" ] && read -r marker <"$1/member/restored.json"; then
+    printf 'restored %s\n' "$marker"
+  fi
   for old in "$1"/member.*/snap; do
     old=${old%/snap}
     [ ! -e "$old" ] || printf 'aside %s\n' "${old##*/}"

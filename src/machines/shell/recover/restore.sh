@@ -50,6 +50,9 @@ fi
 "$tool" snapshot restore "$@" --name "$NAME" --data-dir "$new" --initial-cluster-token "$TOKEN" \
   --initial-cluster "$NAME=$(echo "$PEER_URLS" | sed "s/,/,$NAME=/g")" --initial-advertise-peer-urls "$PEER_URLS" >&2
 
+# With this, anyone can tell where the data came from, and finish the restore.
+printf '%s\n' "$RESTORE_MARKER" >"$new/member/restored.json"
+
 [ -z "$OWNER" ] || labelled install -d -m 700 -o "$OWNER" -g "$(id -g "$OWNER")" "$DATA_DIR"
 chown -R --reference="$DATA_DIR" "$new"
 if [ -n "$WAL_DIR" ]; then

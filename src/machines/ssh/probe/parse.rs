@@ -183,7 +183,7 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
         ..DataDirectory::default()
     };
     RawDirectory {
-        data: with_log(data, &log),
+        data: with_log(data, &log, answer.get("restored").unwrap_or_default().as_bytes()),
         database: answer.get("file").map(str::to_owned),
         real_wal: answer.get("wal").or(wal_dir).unwrap_or(&usual_wal).to_owned(),
     }

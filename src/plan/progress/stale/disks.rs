@@ -103,7 +103,8 @@ fn check_restored_cluster(
     Ok(())
 }
 
-fn plan_again(message: &str) -> Finding {
+/// The refusal of a recovery that is stale for this reason.
+pub(crate) fn plan_again(message: &str) -> Finding {
     Finding::refusal(code::STALE_PLAN, message).help("plan the recovery again, with the same flags")
 }
 

@@ -1,0 +1,94 @@
+//! Refuses to continue a restore that someone has backed out of by starting the old members again.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::apply::operator::Operator;
+use crate::apply::session::Session;
+use crate::backend::{Backend, Clock as _, HostOperations as _};
+use crate::base::amount::seconds;
+use crate::base::finding::Finding;
+use crate::cluster::member::{Health, Name};
+use crate::cluster::op::Op;
+use crate::plan::job::Job;
+use crate::plan::outline::restores_backup;
+use crate::plan::progress::stale::disks::plan_again;
+
+/// After this long, the old members may have been started and stopped again without being observed.
+const RECHECK_AFTER: Duration = Duration::from_secs(3);
+
+/// The time of a stop and the age of a database are both rounded to seconds.
+const ROUNDING: i64 = 1;
+
+/// The members that a restore has stopped.
+#[derive(Default)]
+pub(super) struct StoppedMembers {
+    /// When each was first seen stopped, in seconds since 1970.
+    pub since: BTreeMap<Name, i64>,
+    hosts_checked_at: Option<Duration>,
+    /// One of them that has run again.
+    restarted: Option<Name>,
+}
+
+impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Notes the stops among the finished steps.
+    pub(super) fn note_stops(&mut self) {
+        let Some(now) = seconds(&self.etcd.date()) else { return };
+        for step in self.plan.steps.iter().take(self.history.steps_done) {
+            if matches!(step.op(), Op::Stop { .. }) {
+                self.history.stopped.since.entry(step.action.member.clone()).or_insert(now);
+            }
+        }
+    }
+
+    /// Asks the hosts whether a stopped member has written to its old data since.
+    pub(super) async fn read_stopped_hosts(&mut self) {
+        let stopped = &self.history.stopped;
+        let is_recent =
+            stopped.hosts_checked_at.is_some_and(|then| self.etcd.now() < then + RECHECK_AFTER);
+        if is_recent || stopped.restarted.is_some() || !self.may_be_backed_out() {
+            return;
+        }
+
+        let (plan, hosts, now) = (self.plan, self.backend.hosts(), seconds(&self.etcd.date()));
+        let answers = stopped.since.iter().map(async |(name, stopped_at)| {
+            let job = Job::for_step(plan, plan.steps_of(name).next()?, &plan.base)?;
+            let host = hosts.report(&job.start_there(), &plan.base).await?;
+            let has_old_data = host.site.owner()?.cluster == plan.base.cluster_id;
+            let written_at = now? - host.last_start?.idle_seconds?.cast_signed();
+            (has_old_data && written_at > stopped_at + ROUNDING).then(|| name.clone())
+        });
+        let restarted = join_all(answers).await.into_iter().flatten().next();
+
+        self.history.stopped.restarted = restarted;
+        self.history.stopped.hosts_checked_at = Some(self.etcd.now());
+    }
+
+    /// Fails if the last observation or a host shows that a stopped member has run again.
+    pub(super) fn check_is_not_backed_out(&mut self) -> Result<(), Finding> {
+        if !self.may_be_backed_out() {
+            return Ok(());
+        }
+
+        let stopped = &mut self.history.stopped;
+        for member in self.progress.seen.members.iter().filter(|it| it.health == Health::Healthy) {
+            let name = self.plan.name(member);
+            if stopped.since.contains_key(&name) {
+                stopped.restarted.get_or_insert(name);
+            }
+        }
+
+        let Some(name) = &stopped.restarted else { return Ok(()) };
+        Err(plan_again("the old cluster has run again since this restore began")
+            .detail(format!("this plan stopped {name}, and someone has started it since"))
+            .detail("the restore would also discard the writes made since then"))
+    }
+
+    fn may_be_backed_out(&self) -> bool {
+        restores_backup(self.plan)
+            && self.progress.seen.cluster_id == self.plan.base.cluster_id
+            && !self.progress.done.iter().any(|action| action.op().starts())
+    }
+}

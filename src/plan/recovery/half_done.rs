@@ -1,0 +1,72 @@
+//! Planning beside a half-done restore: the same request continues it, and any start of its data gets a warning.
+
+use crate::base::finding::{Finding, code};
+use crate::base::help::Hint;
+use crate::cluster::action::Origin;
+use crate::cluster::member::{Name, first_member};
+use crate::cluster::survey::DiskState;
+use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
+use crate::evidence::restored_data::RestoreMarker;
+use crate::plan::Step;
+use crate::topology::Topology;
+
+/// A restore that is planned again. It gets the same ids, so its `restore` step finds the data in place.
+#[derive(Clone, Copy)]
+pub(super) struct ContinuedRestore<'a> {
+    pub member: &'a Name,
+    pub marker: &'a RestoreMarker,
+}
+
+/// The half-done restore that a `recover` asks for again, if there is one.
+pub(super) fn continued<'a>(
+    topology: &Topology,
+    remains: &'a RecoveryEvidence,
+) -> Option<ContinuedRestore<'a>> {
+    let HalfDoneRestore { member, data, .. } = remains.half_done_restore.as_ref()?;
+    let (survey, marker) = (&remains.survey, data.marker.as_ref()?);
+    let restored = survey.disks.get(member)?.as_ref()?;
+
+    let ids = first_member(&topology.member(member)?.peer_urls, &marker.token);
+    let in_place = survey.disks().filter(|disk| disk.state != DiskState::PutAside);
+    let is_as_left = ids == (restored.member, restored.cluster)
+        && in_place.count() == 1
+        && survey.live.is_none();
+    if !is_as_left || topology.cluster.id == Some(restored.cluster) {
+        return None;
+    }
+
+    let is_same_request = match (&marker.from, &survey.backup) {
+        (Origin::Backup { sha256, .. }, Some(backup)) => *sha256 == backup.sha256,
+        // If nothing names the old cluster or its members, `recover` simply starts the restored one.
+        (Origin::Log, None) => topology.cluster.id.is_some() || !survey.lost.is_empty(),
+        (Origin::Backup { .. }, None) | (Origin::Log, Some(_)) => false,
+    };
+    is_same_request.then_some(ContinuedRestore { member, marker })
+}
+
+/// The warning for steps that start the restored data, although they restore no backup themselves.
+pub(super) fn start_warning(remains: &RecoveryEvidence, steps: &[Step]) -> Option<Finding> {
+    let restore = remains.half_done_restore.as_ref()?;
+    let HalfDoneRestore { member, data, .. } = restore;
+    let first_start = steps.iter().find(|step| step.op().starts())?;
+    if first_start.action.member != *member || remains.survey.backup.is_some() {
+        return None;
+    }
+
+    let revisions = source_revision(restore).zip(remains.revision).map(|(source, old)| {
+        format!("it was restored from revision {source}, and the old data is at revision {old}")
+    });
+    let message = "this plan starts the data of an unfinished restore, and not the old cluster";
+    Finding::warning(code::STARTS_RESTORED_DATA, message)
+        .detail(format!("the data of {member} comes from {}", data.source()))
+        .details(revisions)
+        .detail(format!("you lose {}", data.lost_writes()))
+        .help(Hint::ask_doctor("to see how to back out instead"))
+        .into()
+}
+
+/// The revision of the restored data before it was raised. Old versions of etcdutl cannot raise it.
+fn source_revision(restore: &HalfDoneRestore) -> Option<u64> {
+    let (revision, marker) = (restore.revision?, restore.data.marker.as_ref()?);
+    Some(revision.checked_sub(marker.raise_revisions).unwrap_or(revision))
+}
