@@ -255,6 +255,9 @@ pub trait Etcd: Clock + Sized {
     /// Who runs this command, and where.
     fn holder(&self) -> String;
 
+    /// Who holds the cluster's lock.
+    fn lock_holder(&self) -> impl Future<Output = Option<String>>;
+
     /// Tries once to take the cluster's lock.
     fn try_lock(
         self: &Arc<Self>,

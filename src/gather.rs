@@ -5,6 +5,7 @@ mod outage;
 pub(crate) mod planning;
 pub(crate) mod remains;
 pub(crate) mod status;
+mod unfinished;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

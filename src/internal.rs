@@ -3,6 +3,7 @@
 pub use crate::apply::run::{Observed, Run};
 pub use crate::apply::run_loop::{Environment, run_plan};
 pub use crate::diagnosis::outage::{HostEvidence, host_problems};
+pub use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
 pub use crate::diagnosis::{diagnose, large_wal, members_differ};
 pub use crate::etcd::lock::LOCK_IS_LOST;
 pub use crate::evidence::comparison::Comparison;
@@ -21,6 +22,7 @@ pub use crate::plan::progress::Progress;
 pub use crate::plan::progress::done::restarts::Restarts;
 pub use crate::plan::purpose::Purpose;
 pub use crate::plan::request::{ChangeRequest, Request, Task, UpkeepRequest};
+pub use crate::plan::unfinished::UnfinishedWork;
 pub use crate::report::doctor::{checkup_page, checkup_text};
 pub use crate::report::plan::{in_detail as detailed_report, of_plan as report_of_plan};
 pub use crate::rollout::decision::{

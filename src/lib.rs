@@ -157,7 +157,7 @@
 //! | | When is it stopped, started and waited for? | `plan/api_servers.rs`, `apply/session/api_servers.rs` |
 //! | | What is left to `kubeadm join`? | `plan/preflight/control_plane.rs` |
 //! | `doctor` | How is speed measured, and space? | `etcd/examine.rs`, `storage/keyspace.rs` |
-//! | | Is an apply unfinished, and how do I continue or back out? | `cli/unfinished.rs`, `diagnosis/unfinished/` |
+//! | | Is an apply unfinished, and how do I continue or back out? | `plan/unfinished.rs`, `diagnosis/unfinished.rs` |
 //! | | Which limits apply? | `diagnosis/` |
 //! | backups | How does a restore drill stay private? | `etcd/drill.rs`, `storage/scratch.rs` |
 //! | output | What stays out of every output? | `evidence/secret_values.rs` |

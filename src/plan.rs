@@ -49,6 +49,7 @@ mod restart_outage;
 pub mod saved;
 pub(crate) mod start_obstacles;
 pub(crate) mod summary;
+pub(crate) mod unfinished;
 pub(crate) mod upgrade;
 mod warnings;
 pub(crate) mod way_back;

@@ -276,13 +276,14 @@ impl Outcome {
 }
 
 /// Ends an apply that needs no run, and returns its exit code. `task` is what a plan from a file was asked for.
-/// `expected` is the id of `--expect`.
+/// `expected` is the id of `--expect`. `agrees_to_drop` asks a person whether an earlier apply's work is abandoned.
 pub async fn end_without_run(
     plan: &Document,
     task: Option<&Task>,
     expected: Option<&str>,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
+    agrees_to_drop: impl FnOnce() -> bool,
     say: &mut impl FnMut(Text),
 ) -> Option<Exit> {
     if !plan.applyable {
@@ -303,14 +304,14 @@ pub async fn end_without_run(
     if expected.is_some_and(|id| id != plan.scope().id()) {
         say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
     }
-    // A pipeline applies every merge, and must not make the nightly check forget what another apply has left undone.
-    if expected.is_some() && plan.leaves_earlier_work() {
+
+    let keeps_record = plan.leaves_earlier_work() && !agrees_to_drop();
+    if keeps_record {
         say("The earlier apply still counts as unfinished, because it left work pending.".into());
-        return Some(Exit::Done);
     }
     let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
     let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates);
-    let is_last_apply = supersedes || has_found_settings;
+    let is_last_apply = (supersedes || has_found_settings) && !keeps_record;
     if (is_last_apply || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
         && let Err(why) = update_records(plan, is_last_apply, cluster, hosts).await
     {

@@ -114,7 +114,6 @@ pub(crate) struct ShownLine {
 pub(crate) enum LineKind {
     Begin {
         by: String,
-        invocation: Option<Invocation>,
     },
     Act(Box<Action>),
     /// With the code of the first finding, if there is one.
@@ -219,11 +218,10 @@ impl ShownLine {
         let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
         let beginning = serde_json::from_str::<Beginning<serde_yaml::Mapping>>(line).ok();
-        let invocation = beginning.as_ref().and_then(|line| line.invocation.clone());
         let plan = beginning.map(|Beginning { begin: (_, plan), .. }| json::write(&plan));
         let text = fact.to_string();
         let kind = match fact {
-            Fact::Begin(by, _) => LineKind::Begin { by, invocation },
+            Fact::Begin(by, _) => LineKind::Begin { by },
             Fact::Act(action) => LineKind::Act(action.into()),
             Fact::End(findings) => {
                 LineKind::End { code: findings.first().map(|finding| finding.code.to_string()) }

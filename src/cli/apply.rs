@@ -43,7 +43,7 @@ use crate::plan::request::{Request, Task};
 use crate::topology::check_policy;
 
 use conclusion::{conclude, print_new_cluster_id, reservation};
-use confirmation::{check_can_ask, check_was_confirmed, confirm};
+use confirmation::{agrees_to_drop, check_can_ask, check_was_confirmed, confirm};
 use recorder::{Form, Recorder};
 pub(super) use result::ApplyResult;
 
@@ -172,8 +172,16 @@ impl OneApply<'_> {
 
         let expected = args.expected_ids().next().map(String::as_str);
         let say = &mut |line| console.note(line);
-        if let Some(exit) =
-            Box::pin(end_without_run(plan, input.task(), expected, cluster, &machines, say)).await
+        if let Some(exit) = Box::pin(end_without_run(
+            plan,
+            input.task(),
+            expected,
+            cluster,
+            &machines,
+            || agrees_to_drop(args, console),
+            say,
+        ))
+        .await
         {
             if plan.applyable {
                 recorder.record(|result| result.set_unchanged(plan, exit));

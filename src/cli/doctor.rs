@@ -66,7 +66,6 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     let source = HostSource { login, wanted, route, endpoints, skips_unlisted: false, console };
     let source = reads_hosts.then_some(source);
     let name = wanted.map(|wanted| wanted.topology.cluster.name.as_str()).or(login.ssh.host());
-    let topology = wanted.map(|wanted| &wanted.topology);
     let measuring = async {
         let cluster = cluster.as_ref().map_err(Clone::clone)?;
         Box::pin(measure(args, cluster, wanted, source, console)).await
@@ -80,22 +79,21 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
                 ));
             }
             let examined = source.examine(None).await?;
+            let apply = unfinished::on_hosts(wanted, &examined);
             let (mut verdict, evidence) =
                 (examined.verdict(&Evidence::default()), examined.evidence);
             let file = Some(&examined.topology);
             verdict.risks.extend(large_wal(&evidence, &Examination::default(), file));
             let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
-            let traces = unfinished::find(topology, None, evidence.sites())
-                .unless_undone(&evidence.reports, examined.asked_at);
-            if !is_seen || !verdict.has_a_cause {
-                return Err(unfinished::explain(why, topology));
+            if !is_seen || !(verdict.has_a_cause || apply.exists()) {
+                return Err(unfinished::explain(why, wanted));
             }
-            traces.discount(&mut verdict);
+            apply.overrule(&mut verdict);
             let mut checkup = Checkup::of_hosts(name.unwrap_or("etcd"), why, evidence, verdict);
-            checkup.add_unfinished(&traces);
+            checkup.add_unfinished(&apply);
             Ok(checkup)
         }
-        (checkup, _) => checkup.map_err(|why| unfinished::explain(why, topology)),
+        (checkup, _) => checkup.map_err(|why| unfinished::explain(why, wanted)),
     }
 }
 
@@ -127,7 +125,9 @@ async fn measure(
         let hosts =
             OptionFuture::from(source.map(|it| Box::pin(it.examine(None)))).await.transpose()?;
         let sites = hosts.map(|it| it.evidence.sites()).unwrap_or_default();
-        if !unfinished::find(topology, Some(&before), sites).explains_cluster_id() {
+        let work =
+            Box::pin(unfinished::work(wanted, Some(&before), sites).with_keys(cluster)).await;
+        if work.restore_stage().is_none() {
             return Err(other.into());
         }
     }
@@ -181,21 +181,17 @@ async fn measure(
     name_unchecked(&status, &mut seen);
     let name = named.map(|named| named.name.as_str());
     let sites = on_hosts.as_ref().map(|(_, it)| it.evidence.sites()).unwrap_or_default();
-    let mut traces =
-        unfinished::with_keys(unfinished::find(topology, Some(&live), sites), cluster).await;
-    if let Some((_, hosts)) = &on_hosts {
-        traces = traces.unless_undone(&hosts.evidence.reports, hosts.asked_at);
-    }
-    status.discount(&traces);
+    let apply = unfinished::in_cluster(wanted, &status, sites, cluster).await;
     let Some((mut verdict, examined)) = on_hosts else {
+        status.defer_to(&apply);
         let mut checkup = Checkup::of_cluster(name, &status, seen, &[]);
         hosts::with_file_for_advice(wanted, &live, |file, request| {
             checkup.check_advice(file, request, &status);
         });
-        checkup.add_unfinished(&traces);
+        checkup.add_unfinished(&apply);
         return Ok(checkup);
     };
-    traces.discount(&mut verdict);
+    apply.overrule(&mut verdict);
     add_setting_problems(&mut seen, &examined.evidence, topology);
     verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
     // A script that has never asked for the hosts keeps its exit code while all members serve.
@@ -203,10 +199,11 @@ async fn measure(
         risk.severity = Severity::Warning;
     }
     status.explain(&verdict, Severity::Error);
+    status.defer_to(&apply);
     let checkup = Checkup::of_cluster(name, &status, seen, &verdict.explained);
     let mut checkup = checkup.with_hosts(examined.evidence, verdict);
     checkup.check_advice(&examined.topology, &examined.request, &status);
-    checkup.add_unfinished(&traces);
+    checkup.add_unfinished(&apply);
     Ok(checkup)
 }
 

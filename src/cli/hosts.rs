@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::path::{Path, absolute};
 
-use crate::base::amount::{now, seconds};
 use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
 use crate::cli::args::Login;
@@ -13,7 +12,7 @@ use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, PlanInput};
 use crate::evidence::hosts::{Site, Sites, StoredCluster};
-use crate::evidence::recording::Evidence;
+use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::SettingsBase;
 use crate::machines::{Machines, Route};
 use crate::plan::request::{Request, Task};
@@ -38,8 +37,8 @@ pub(super) struct ExaminedHosts {
     pub evidence: HostEvidence,
     pub topology: Topology,
     pub request: Request,
-    /// Before the first probe, in seconds since 1970.
-    pub asked_at: Option<i64>,
+    /// The record that the only voter's new host keeps while that voter is down for its move.
+    pub move_of_only_voter: Option<Recording>,
     has_file: bool,
 }
 
@@ -59,7 +58,7 @@ impl HostSource<'_> {
         self,
         live: Option<&Observation>,
     ) -> Result<ExaminedHosts, Finding> {
-        let (mut known, asked_at) = (self.known_members(live), seconds(&now()));
+        let mut known = self.known_members(live);
         let read = async |known: &Observation| {
             let (topology, machines) = self.machines(live, known)?;
             let reports = machines.examine(live.unwrap_or(&Observation::default())).await;
@@ -67,11 +66,15 @@ impl HostSource<'_> {
         };
         let (mut probed, mut evidence) = Box::pin(read(&known)).await?;
         if let Some(wanted) = self.wanted {
+            let move_of_only_voter = match live {
+                None => self.machines(None, &known)?.1.recorded_outage().await.unwrap_or_default(),
+                Some(_) => None,
+            };
             return Ok(ExaminedHosts {
                 evidence,
                 topology: wanted.topology.clone(),
                 request: request_for_advice(wanted),
-                asked_at,
+                move_of_only_voter,
                 has_file: true,
             });
         }
@@ -95,7 +98,7 @@ impl HostSource<'_> {
             evidence,
             topology: topology.unwrap_or(probed),
             request: Request::default(),
-            asked_at,
+            move_of_only_voter: None,
             has_file: false,
         })
     }

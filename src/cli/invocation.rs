@@ -100,7 +100,7 @@ impl Invocation {
         words.is_ok_and(|words| self.command.clone().try_get_matches_from(words).is_ok())
     }
 
-    /// This `apply`, as it is repeated later. Whoever does that has confirmed nothing yet.
+    /// This `apply` as the journal records it, without its confirmations.
     pub(super) fn for_journal(&self, plan: Option<PathBuf>) -> Option<journal::Invocation> {
         let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until", "format"];
         let directory = env::current_dir().ok()?.to_str()?.to_owned();

@@ -2,10 +2,10 @@
 
 use anstream::adapter::strip_str;
 
-use crate::base::finding::{Finding, Severity, code};
+use crate::base::finding::{Finding, code};
 use crate::cli::args::{Format, Output, OutputFile};
 use crate::cli::console::Console;
-use crate::cli::{file, unfinished};
+use crate::cli::file;
 use crate::report::{self, Depth, PlanView, Planned, Reader, Report};
 
 /// The results of planning one or more files.
@@ -85,25 +85,14 @@ pub(super) fn report_for(file: &Planned, format: Format, depth: Depth, console: 
     let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
     let mut report = report::of_file(file, reader, depth);
     if format == Format::Text {
-        if let Ok(PlanView::Current(plan)) = file
-            && (console.invocation.is("plan") || console.invocation.is("apply"))
-            && let Some(warning) = unfinished::commits_restore(plan)
-        {
-            report.findings.insert(0, warning);
-        // A saved plan has an outdated observation, and an apply that goes ahead is the operator's choice.
-        } else if let Ok(PlanView::Current(plan)) = file
-            && (console.invocation.is("plan")
-                || (console.invocation.is("apply")
-                    && (!plan.applyable || plan.leaves_earlier_work())))
-        {
-            let sites = plan.sites().cloned().unwrap_or_default();
-            unfinished::find(Some(&plan.topology), Some(&plan.base), sites)
-                .report_in(&mut report.findings, Severity::Warning);
-        } else if console.invocation.is("apply") {
-            // This apply leaves nothing of the earlier one to do.
-            for earlier in report.findings.iter_mut().filter(|it| it.code == code::UNFINISHED_APPLY)
-            {
-                earlier.help.clear();
+        let goes_ahead = console.invocation.is("apply")
+            && matches!(file, Ok(PlanView::Current(plan)) if plan.applyable && !plan.leaves_earlier_work());
+        for earlier in report.findings.iter_mut().filter(|it| it.code == code::UNFINISHED_APPLY) {
+            earlier.help.clear();
+            if !goes_ahead {
+                earlier.help.push(
+                    "to see what is left, and how to continue: `etcdplan status -f FILE`".into(),
+                );
             }
         }
         console.invocation.fit(&mut report.findings);

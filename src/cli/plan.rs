@@ -283,7 +283,7 @@ pub(super) async fn plan_file(
     wait_for_defragmentation(request, patience, cluster, on_wait).await;
     let made = Box::pin(plan_live(&wanted.topology, request, flags, cluster, machines)).await;
     let file = &wanted.topology;
-    made.map_err(|why| unfinished::explain(offer_bootstrap(why, file), Some(file)))
+    made.map_err(|why| unfinished::explain(offer_bootstrap(why, file), Some(wanted)))
 }
 
 /// What the flags of `plan` or `apply -f` ask of the planner.

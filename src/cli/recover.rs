@@ -47,8 +47,12 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     if args.output.format == Format::Text {
         let depth = if args.output.verbose { Depth::Verbose } else { Depth::Normal };
         let mut report = report_for(&Ok((&plan).into()), Format::Text, depth, console);
-        unfinished::find(Some(&wanted.topology), seen.evidence.remains.survey.live.as_ref(), sites)
-            .report_in(&mut report.findings, Severity::Warning);
+        // An accepted plan with a backup continues or replaces any earlier restore.
+        let work =
+            unfinished::work(Some(&wanted), seen.evidence.remains.survey.live.as_ref(), sites);
+        if work.record().is_none() && !(plan.applyable && args.backup.is_some()) {
+            unfinished::with_history(work).report_in(&mut report.findings, Severity::Warning);
+        }
         console.invocation.complete(&mut report.findings);
         console.print(&text(&report, depth))?;
     } else {

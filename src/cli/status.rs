@@ -17,7 +17,7 @@ use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::hosts::HostSource;
 use crate::cli::{Exit, block_on, hosts, unfinished, until_interrupted};
 use crate::diagnosis::outage::HostVerdict;
-use crate::diagnosis::unfinished::Traces;
+use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::etcd::Cluster;
 use crate::evidence::hosts::{HostFacts, Sites};
 use crate::evidence::recording::Evidence;
@@ -60,14 +60,13 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
         let mut status = match examined {
             Err(mut why) if login.hosts && why.iter().all(hosts::may_be_outage) => {
                 let examined = source.examine(None).await?;
+                let apply = unfinished::on_hosts(wanted, &examined);
                 let (mut verdict, evidence) =
                     (examined.verdict(&Evidence::default()), examined.evidence);
                 let incidents = verdict.incidents.iter_mut().map(|it| &mut it.finding);
                 evidence.sites().adapt_help(incidents.chain(&mut verdict.risks).chain(&mut why));
-                let traces = unfinished::find(topology, None, evidence.sites())
-                    .unless_undone(&evidence.reports, examined.asked_at);
-                traces.discount(&mut verdict);
-                traces.withdraw_hints(&mut why);
+                apply.overrule(&mut verdict);
+                apply.withdraw_hints(&mut why);
                 // The causes on the hosts replace the guesses, and only the text shows them.
                 if verdict.has_a_cause
                     && !verdict.incidents.is_empty()
@@ -77,14 +76,12 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                         guess.help.clear();
                     }
                 }
-                print_only_hosts(&traces, verdict, args.format, console)?;
+                print_only_hosts(&apply, verdict, args.format, console)?;
                 return Err(why);
             }
-            status => status.map_err(|why| unfinished::explain(why, topology))?,
+            status => status.map_err(|why| unfinished::explain(why, wanted))?,
         };
         let (cluster, live) = (cluster?, status.live.clone());
-        let find =
-            |sites| unfinished::with_keys(unfinished::find(topology, Some(&live), sites), cluster);
         if login.hosts {
             let examined = source.examine(Some(&status.live)).await?;
             let (mut verdict, sites) =
@@ -94,10 +91,13 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             let reads_more = sites.0.iter().any(|site| site.facts().is_ok_and(may_restore))
                 && topology.is_some_and(|file| file.members.len() > live.members.len());
             let all = HostSource { skips_unlisted: false, ..source };
-            let traces =
-                find(if reads_more { all.facts(&live).await? } else { sites.clone() }).await;
-            let traces = traces.unless_undone(&examined.evidence.reports, examined.asked_at);
-            traces.discount(&mut verdict);
+            let all_sites = if reads_more {
+                Box::pin(all.examine(Some(&live))).await?.evidence.sites()
+            } else {
+                sites.clone()
+            };
+            let apply = unfinished::in_cluster(wanted, &status, all_sites, cluster).await;
+            apply.overrule(&mut verdict);
             status = status.with_hosts(&sites);
             status.explain(&verdict, Severity::Warning);
             // A crash loop belongs in the report, whose table may show that member as healthy.
@@ -106,11 +106,13 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             let own = status.findings.iter_mut().chain(&mut status.warnings);
             sites.adapt_help(own.chain(&mut verdict.risks));
             status.check_advice(&examined.topology, &examined.request, Some((sites, &mut verdict)));
-            status.add_unfinished(&traces);
+            status.add_unfinished(&apply);
             warn_of_hosts(&status.hosts, verdict.risks, console);
         } else {
             status = with_checked_advice(status, wanted);
-            status.add_unfinished(&find(Sites::default()).await);
+            status.add_unfinished(
+                &unfinished::in_cluster(wanted, &status, Sites::default(), cluster).await,
+            );
         }
         console.report(status.data.warning().as_slice());
         match args.format {
@@ -238,14 +240,14 @@ fn warn_of_hosts(hosts: &[HostStatus], risks: Vec<Finding>, console: Console) {
 
 /// Shows the hosts of a cluster that does not answer.
 fn print_only_hosts(
-    traces: &Traces<'_>,
+    apply: &UnfinishedApply,
     verdict: HostVerdict,
     format: StatusFormat,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
-    let (hosts, mut risks) = (&HostStatus::of_entries(&traces.sites), verdict.risks);
+    let (hosts, mut risks) = (&HostStatus::of_entries(&apply.work.sites), verdict.risks);
     if format != StatusFormat::Text {
-        traces.report_in(&mut risks, Severity::Warning);
+        apply.report_in(&mut risks, Severity::Warning);
     }
     warn_of_hosts(hosts, risks, console);
     match format {
@@ -253,7 +255,7 @@ fn print_only_hosts(
             let mut report = HostStatus::report(hosts);
             let incidents = verdict.incidents.into_iter().filter(|_| verdict.has_a_cause);
             report.findings.extend(incidents.map(|incident| incident.finding));
-            traces.report_in(&mut report.findings, Severity::Error);
+            apply.report_in(&mut report.findings, Severity::Error);
             console.invocation.complete(&mut report.findings);
             console.print(&text(&report, Depth::Normal))
         }
@@ -281,11 +283,11 @@ async fn watch(
         let mut status = examine(cluster, topology, false)
             .await
             .map(|it| with_checked_advice(it, wanted))
-            .map_err(|why| unfinished::explain(why, topology));
+            .map_err(|why| unfinished::explain(why, wanted));
         if let Ok(status) = &mut status {
-            let live = status.live.clone();
-            let traces = unfinished::find(topology, Some(&live), Sites::default());
-            status.add_unfinished(&unfinished::with_keys(traces, cluster).await);
+            status.add_unfinished(
+                &unfinished::in_cluster(wanted, status, Sites::default(), cluster).await,
+            );
         }
         if args.format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;

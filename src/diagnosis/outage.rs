@@ -32,8 +32,8 @@ pub(crate) use crash::describe_crash;
 pub(crate) use fault::Fault;
 pub(crate) use main_cause::MemberOnHost;
 use place::Place;
-pub(crate) use remedy::Incident;
 use remedy::Remedies;
+pub(crate) use remedy::{Incident, MAY_BE_RUNNING, Remedy};
 
 /// The cluster and its hosts, as they are now.
 #[derive(Clone, Debug, Serialize, Deserialize)]

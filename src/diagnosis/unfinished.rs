@@ -1,194 +1,172 @@
-//! An apply that has not finished: what it left behind, and how to continue or back out.
-
-mod traces;
-mod ways;
+//! Reports unfinished work beside the diagnosis. `plan/unfinished.rs` decides what is left, and what to run.
 
 use crate::base::finding::{Finding, Severity, code};
-use crate::base::help::Check;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::Op;
-use crate::diagnosis::outage::HostVerdict;
+use crate::base::help::{Check, Step};
+use crate::base::text::Text;
+use crate::cluster::member::Name;
+use crate::diagnosis::outage::{HostVerdict, MAY_BE_RUNNING, Remedy};
 use crate::plan::start_obstacles::Cause;
+use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
 
-pub(crate) use traces::{End, Run, Traces};
+/// Unfinished work, and what this machine remembers of its run.
+#[derive(Debug)]
+pub struct UnfinishedApply {
+    /// What everyone can see.
+    pub work: UnfinishedWork,
+    /// Absent if it ran on another machine.
+    pub local_run: Option<LocalRun>,
+}
 
-impl Traces<'_> {
-    pub(crate) fn is_unfinished(&self) -> bool {
-        self.run.is_some() || self.record().is_some() || self.is_restore()
+/// What a journal adds. It has no plan and no command, so it cannot change the advice for a run that has ended.
+#[derive(Clone, Debug)]
+pub struct LocalRun {
+    /// Whether its process is alive.
+    pub is_running: bool,
+    /// Who ran it last.
+    pub by: String,
+    /// How it ended, and where.
+    pub summary: Vec<Text>,
+}
+
+impl UnfinishedApply {
+    pub(crate) fn exists(&self) -> bool {
+        self.work.exists() || self.runs_here()
     }
 
-    /// Whether a restore accounts for a cluster id that differs from the file.
-    pub(crate) fn explains_cluster_id(&self) -> bool {
-        self.is_restore() && self.has_new_cluster()
-    }
-
-    /// Removes what the hosts show only because the apply is half done.
-    pub(crate) fn discount(&self, verdict: &mut HostVerdict) {
-        let is_other_outage = self.serving().is_none() && !self.has_caused_outage();
-        if !self.is_unfinished() || (is_other_outage && self.is_restore()) {
+    /// Removes the remedies that would work against the apply. Their diagnoses stay.
+    pub(crate) fn overrule(&self, verdict: &mut HostVerdict) {
+        if !self.exists() {
             return;
         }
-        let only_starts = !self.is_restore()
-            && self.actions().iter().all(|it| it.op().starts() || it.op().is_upkeep());
-        let was_stopped = |name: &Name| {
-            let own = self.actions().into_iter().filter(|it| it.member == *name).map(Action::op);
-            own.rev().take_while(|op| !op.starts()).any(|op| matches!(op, Op::Stop { .. }))
-        };
-        let is_trace = |cause, name: &Name| match cause {
-            // A stop may still be under way, or have ended with a kill.
-            Cause::Killed | Cause::Unknown if was_stopped(name) => !is_other_outage,
-            Cause::UnseenHost => self.run.iter().any(|run| run.plan.confirm_lost.contains(name)),
-            // The quorum may need that member.
-            Cause::Stopped => !is_other_outage,
-            Cause::MissingData
-            | Cause::OldData
-            | Cause::OtherCluster
-            | Cause::NotAdded
-            | Cause::NotJoined
-            | Cause::OtherAddress
-            | Cause::Removed => !only_starts,
-            _ => self.is_running(),
-        };
-        verdict.incidents.retain(|it| {
-            !it.members.iter().all(|name| is_trace(it.cause, name) && self.explains(name))
-        });
-        verdict.risks.retain(|it| it.code != code::API_SERVER_STOPPED);
-        verdict.explained.extend(self.left_down().map(|it| it.id));
+
+        for incident in &mut verdict.incidents {
+            if !self.decides_for(&incident.members) {
+                continue;
+            }
+            // A full disk still needs its repair.
+            let needs_repair = !is_side_effect(incident.cause);
+            let is_repair = |help: &Text| !matches!(help.hint().step, Step::Run(_) | Step::Edit);
+            incident.finding.help.retain(|help| needs_repair && is_repair(help));
+            incident.finding.details.clone_from(&incident.evidence);
+            incident.remedy = if needs_repair { Remedy::Repair } else { Remedy::Choose };
+        }
+
+        if self.work.restore_stage().is_some() {
+            verdict.risks.retain(|risk| risk.code != code::API_SERVER_STOPPED);
+        }
     }
 
-    /// The members that are down because of the apply, or that only wait for those.
-    pub(crate) fn left_down(&self) -> impl Iterator<Item = &LiveMember> {
-        let members = self.live.into_iter().flat_map(|it| &it.members);
-        members.filter(|it| it.health != Health::Healthy && self.explains(&self.name(it)))
-    }
-
-    /// Whether clients are affected, so that a script must not take the cluster for healthy.
-    pub(crate) fn is_problem(&self) -> bool {
-        self.is_restore()
-            || !self.parked().is_empty()
-            || self.serving().is_none()
-            || self.left_down().any(|it| it.health != Health::Behind)
-    }
-
-    /// Whether it removed a voter without a replacement so far.
-    pub(crate) fn lacks_voter(&self) -> bool {
-        let voters = self
-            .base()
-            .zip(self.live)
-            .map(|(then, now)| (then.voters().count(), now.voters().count()));
-        voters.is_some_and(|(then, now)| now < then)
+    /// Whether only the apply's own remedies may bring these members back.
+    pub(crate) fn decides_for(&self, members: &[Name]) -> bool {
+        if self.is_running() {
+            return true;
+        }
+        let moving = self.work.moving_member().and_then(|member| member.name.as_ref());
+        let is_moving = !members.is_empty() && members.iter().all(|name| Some(name) == moving);
+        let has_replaced_data = matches!(
+            self.work.restore_stage(),
+            Some(RestoreStage::DataRenamed | RestoreStage::Started)
+        );
+        (is_moving || has_replaced_data) && self.work.unrelated_trouble().is_none()
     }
 
     /// Reports the apply first, unless something else is more urgent.
-    pub(crate) fn report_in(&self, findings: &mut Vec<Finding>, severity: Severity) {
-        if !self.is_unfinished() {
+    pub fn report_in(&self, findings: &mut Vec<Finding>, severity: Severity) {
+        if !self.exists() {
             return;
         }
-        findings.retain(|it| it.code != code::UNFINISHED_APPLY);
+        findings.retain(|finding| finding.code != code::UNFINISHED_APPLY);
         let mut finding = Finding { severity, ..self.description() };
-        if let Some(trouble) = self.unrelated_trouble() {
+
+        if self.runs_here() {
+            finding.help.push("wait for it to end, or press Ctrl-C where it runs".into());
+        } else if self.is_running() {
+            finding.help.push("wait until the lock is free, and run this again".into());
+        } else if let Some(trouble) = self.work.unrelated_trouble() {
             return findings.push(
                 finding.detail(format!("{trouble}: fix that first, then check the status again")),
             );
+        } else {
+            self.work.add_remedies(&mut finding);
+            mark_planned(&mut finding, findings);
         }
-        self.add_ways(&mut finding);
-        mark_planned(&mut finding, findings);
+
         self.withdraw_hints(findings);
         findings.insert(0, finding);
     }
 
-    /// Withdraws the hints that would work against the apply.
+    /// Removes the general hints for an outage or a different cluster id, if the apply is their cause.
     pub(crate) fn withdraw_hints(&self, findings: &mut [Finding]) {
-        let (is_restore, is_down) = (self.is_restore(), self.serving().is_none());
-        for other in findings
-            .iter_mut()
-            .filter(|_| if is_down { self.has_caused_outage() } else { is_restore })
+        let is_cause = self.work.serving().is_none() || self.work.restore_stage().is_some();
+        if !self.exists()
+            || !is_cause
+            || (!self.runs_here() && self.work.unrelated_trouble().is_some())
         {
-            let is_misled = is_restore && is_down && other.code == code::MEMBER_DOWN;
-            if is_misled || code::SYMPTOMS_OF_AN_APPLY.contains(&&*other.code) {
-                other.help.clear();
-            }
-            if is_misled {
-                other.details.truncate(1);
-            }
+            return;
+        }
+        for symptom in
+            findings.iter_mut().filter(|it| code::SYMPTOMS_OF_AN_APPLY.contains(&&*it.code))
+        {
+            symptom.help.clear();
         }
     }
 
     fn description(&self) -> Finding {
-        let state = if self.is_running() { "is still running" } else { "has not finished" };
-        let recorded = self.record().map(|it| (it.by.as_str(), it.plan_id.as_str()));
-        let message = match self
-            .run
-            .as_ref()
-            .and_then(|it| Some((&**it.by.last()?, &*it.plan.plan_id)))
-            .or(recorded)
-        {
-            Some((by, plan)) => format!("an apply {state}: {by}, plan {plan}"),
-            None => format!("a restore {state}"),
+        let holder = self.work.lock_holder.as_ref();
+        let has_ended_here =
+            self.local_run.iter().any(|run| !run.is_running && Some(&run.by) == holder);
+        let state = if self.is_running() && !has_ended_here {
+            "is still running"
+        } else {
+            "has not finished"
         };
-        let unknown = match (&self.holder, &self.intent) {
-            (None, Some(_)) => {
-                "it no longer holds the lock; only the machine where it ran shows how it ended"
+        let message = match self.work.record() {
+            Some(last) => {
+                format!("an apply {state}: {}, plan {}", last.by.as_str(), last.plan_id.as_str())
             }
-            _ => {
-                "its journal is not on this machine; before you act, check that it is no longer running"
-            }
+            None if self.work.restore_stage().is_some() => format!("a restore {state}"),
+            None => format!("an apply {state}"),
         };
-        let summary = self.run.as_ref().map_or(vec![unknown.into()], |run| run.summary.clone());
-        let list = |lead: &str, all: Vec<String>| {
-            (!all.is_empty()).then(|| format!("{lead} {}", all.join(", ")))
+
+        let has_no_lock = self.work.serving().is_none() || self.work.record().is_none();
+        let lock = match holder {
+            Some(by) => Some(format!("{by} holds the lock, which expires 15 s after a crash")),
+            None if has_no_lock && !self.runs_here() => Some(MAY_BE_RUNNING.to_owned()),
+            None => None,
         };
-        let renamed =
-            self.renamed().filter(|_| self.is_restore()).map(|it| format!("`{}`", it.host));
-        let restored = self.renamed().find(|it| it.data().is_some() && self.is_restore());
         Finding::warning(code::UNFINISHED_APPLY, message)
-            .details(summary)
-            .details(list("the old data is renamed and kept on", renamed.collect()))
-            .details(restored.map(|it| format!("`{}` has the restored data, so any plan that starts it now continues the restore", it.host)))
-.details(list("the Kubernetes API server is stopped on", self.parked()))
+            .details(lock)
+            .details(self.local_run.iter().flat_map(|run| run.summary.clone()))
+            .details(self.work.description())
     }
 
-    /// The lock outlives a run that was killed, which only its journal shows.
     fn is_running(&self) -> bool {
-        let is_elsewhere = |holder: &String| self.run.iter().all(|run| !run.by.contains(holder));
-        self.run.iter().any(|run| run.end == End::Running) || self.holder.iter().any(is_elsewhere)
+        self.runs_here() || self.work.lock_holder.is_some()
     }
 
-    fn has_caused_outage(&self) -> bool {
-        if self.is_restore() {
-            return (self.run.is_some() && !self.has_grown()) || !self.has_new_cluster();
-        }
-        self.run.iter().any(|run| {
-            let restarts = run
-                .actions()
-                .last()
-                .is_some_and(|it| it.op().takes_down() && self.explains(&it.member));
-            let stages = run.plan.stages.iter().skip(run.begun.saturating_sub(1));
-            (restarts && run.plan.allows_outage())
-                || stages.take(2).any(|it| !it.standing().has_quorum())
-        })
+    fn runs_here(&self) -> bool {
+        self.local_run.as_ref().is_some_and(|run| run.is_running)
     }
+}
 
-    fn unrelated_trouble(&self) -> Option<String> {
-        let Some(live) = self.serving() else {
-            return (!self.has_caused_outage()).then(|| "the cluster has no quorum".to_owned());
-        };
-        // What was wrong when the plan was made is no surprise to it, and may be what it repairs.
-        let base = self.base();
-        let is_new = |it: &Disturbance| {
-            live.disturbances.contains_key(it)
-                && base.iter().all(|base| !base.disturbances.contains_key(it))
-        };
-        if !self.is_restore() && [Disturbance::NoSpace, Disturbance::Corrupt].iter().any(is_new) {
-            return Some("an alarm blocks writes".to_owned());
-        }
-        let mut down =
-            self.down().filter(|it| base.iter().all(|base| base.down().all(|id| id != it.id)));
-        let other = down.find(|it| !self.explains(&self.name(it)) && !self.is_running())?;
-        Some(format!("{other} is down"))
-    }
+/// Whether a half-done move or restore looks like this on a host.
+const fn is_side_effect(cause: Cause) -> bool {
+    matches!(
+        cause,
+        Cause::Stopped
+            | Cause::Killed
+            | Cause::Unknown
+            | Cause::UnseenHost
+            | Cause::MissingData
+            | Cause::OldData
+            | Cause::OtherCluster
+            | Cause::OwnCluster
+            | Cause::CopiedData
+            | Cause::NotAdded
+            | Cause::NotJoined
+            | Cause::OtherAddress
+            | Cause::Removed
+    )
 }
 
 /// Marks each hint as planned whose command the planner has accepted for one of the `others`.

@@ -64,6 +64,12 @@ pub struct Intent {
     /// The members whose recorded settings the plan changes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) with_new_settings: BTreeSet<MemberId>,
+    /// Whether its starts write `host.env` without a record, so that nothing shows which members have it.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) writes_unrecorded_settings: bool,
+    /// The members that the steps call by a name that they do not have yet.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) new_names: BTreeMap<Name, MemberId>,
     /// The changes that this apply finishes: its own, and those of the interrupted applies that it continues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) scopes: Vec<Scope>,

@@ -93,7 +93,7 @@ impl Document {
 }
 
 impl Request {
-    pub(crate) fn with_policy_of(plan: &Document) -> Self {
+    fn with_policy_of(plan: &Document) -> Self {
         let (hooks, allows_restart_outage) = (plan.hooks().clone(), plan.requires.restart_outage);
         Self { allows_restart_outage, hooks, ..Self::default() }
     }
@@ -119,6 +119,11 @@ impl Advisor<'_> {
     pub(crate) fn obstacles(self, command: &Command) -> Vec<Finding> {
         let plan = Offer::new(command, self).and_then(|offer| self.plan(&offer));
         plan.as_ref().map(|plan| self.refusals(plan)).unwrap_or_default()
+    }
+
+    /// The plan of a command. Returns `None` if it is refused, or cannot be planned from the evidence at hand.
+    pub(crate) fn accepted_plan(self, command: &Command) -> Option<Document> {
+        self.plan(&Offer::new(command, self)?).filter(|plan| self.refusals(plan).is_empty())
     }
 
     fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Text], depth: usize) {

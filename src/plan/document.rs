@@ -227,7 +227,15 @@ impl Document {
     /// What a run of this plan records in the cluster.
     pub fn intent(&self, restarted: Restarted) -> Intent {
         let changing = self.steps.iter().filter(|step| !self.changed_settings(step).is_empty());
+        let names_settings = self.topology.members.iter().any(|entry| !entry.host.env.is_empty());
+        let renamed = self.base.members.iter().filter(|old| {
+            let name = self.name(old);
+            old.name.as_ref() != Some(&name) && self.topology.member(&name).is_some()
+        });
+
         Intent {
+            writes_unrecorded_settings: names_settings && self.settings_base().is_none(),
+            new_names: renamed.map(|old| (self.name(old), old.id)).collect(),
             base: self.base.clone(),
             divergence: self.requires.divergence.clone(),
             topology_digest: json::digest(&self.topology),

@@ -15,7 +15,7 @@ use crate::cluster::member::{ClusterId, Health, MemberId};
 use crate::cluster::observation::Observation;
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, Incident};
-use crate::diagnosis::unfinished::Traces;
+use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::diagnosis::{diagnose, needs_action};
 use crate::evidence::examination::{Examination, NotMeasured};
 use crate::evidence::recording::{Evidence, Recording};
@@ -162,11 +162,11 @@ impl Checkup {
         Self { causes: incidents, hosts: Some(evidence), ..self }
     }
 
-    pub(crate) fn add_unfinished(&mut self, traces: &Traces<'_>) {
-        if traces.is_problem() || (self.hosts.is_some() && traces.lacks_voter()) {
-            traces.report_in(&mut self.findings, Severity::Error);
+    pub(crate) fn add_unfinished(&mut self, apply: &UnfinishedApply) {
+        if apply.work.affects_clients() || (self.hosts.is_some() && apply.work.lacks_voter()) {
+            apply.report_in(&mut self.findings, Severity::Error);
         } else {
-            traces.report_in(&mut self.warnings, Severity::Warning);
+            apply.report_in(&mut self.warnings, Severity::Warning);
         }
     }
 

@@ -9,10 +9,11 @@ mod hosts;
 mod metrics;
 
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::Verb;
 use crate::base::text::Text;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::diagnosis::outage::{HostVerdict, Incident};
-use crate::diagnosis::unfinished::Traces;
+use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::{Databases, nearly_full};
@@ -181,20 +182,27 @@ impl Status {
         self.findings.extend(causes);
     }
 
-    /// Drops the guesses about the members that an unfinished apply left down.
-    pub(crate) fn discount(&mut self, traces: &Traces<'_>) {
-        let guesses: Vec<_> = traces.left_down().map(|it| down(&self.live, it).message).collect();
-        self.findings.retain(|it| !guesses.contains(&it.message));
-        self.warnings.retain(|it| it.code != code::OTHER_MEMBERS || !traces.is_unfinished());
+    /// Drops the general hints for the members that an unfinished apply must bring back, and the differences from the file.
+    pub(crate) fn defer_to(&mut self, apply: &UnfinishedApply) {
+        if !apply.exists() {
+            return;
+        }
+        for member in self.live.members.iter().filter(|it| apply.decides_for(it.name.as_slice())) {
+            let guess = down(&self.live, member);
+            for finding in self.findings.iter_mut().filter(|it| it.message == guess.message) {
+                finding.details.clone_from(&guess.details);
+                finding.help.retain(|help| help.hint().runs(Verb::Doctor));
+            }
+        }
+        self.warnings.retain(|warning| warning.code != code::OTHER_MEMBERS);
     }
 
-    pub(crate) fn add_unfinished(&mut self, traces: &Traces<'_>) {
-        self.discount(traces);
-        let found = if traces.is_problem() { &mut self.findings } else { &mut self.warnings };
-        traces.report_in(
-            found,
-            if traces.is_restore() { Severity::Error } else { Severity::Warning },
-        );
+    pub(crate) fn add_unfinished(&mut self, apply: &UnfinishedApply) {
+        self.defer_to(apply);
+        let found =
+            if apply.work.affects_clients() { &mut self.findings } else { &mut self.warnings };
+        let is_restore = apply.work.restore_stage().is_some();
+        apply.report_in(found, if is_restore { Severity::Error } else { Severity::Warning });
     }
 
     pub(crate) fn report(&self) -> Report {

@@ -1,6 +1,7 @@
 //! The random operator. It knows only its own file, so the same story can be told to real servers.
 
 mod bad_changes;
+mod handovers;
 mod reverts;
 mod wrong_repairs;
 
@@ -23,6 +24,8 @@ const WRONG_REPAIRS: u64 = 11;
 pub const BAD_CHANGES: u64 = 19;
 /// One life in this many reverts a change of settings.
 pub const REVERTS: u64 = 23;
+/// One life in this many hands an interrupted apply over to a colleague.
+pub const HANDOVERS: u64 = 29;
 /// The quotas that a file has in turn. The large ones are above etcd's default.
 const SMALL_QUOTAS: &[Option<u64>] = &[Some(1), Some(2), Some(3)];
 const LARGE_QUOTAS: &[Option<u64>] = &[Some(256), Some(512), None];
@@ -106,6 +109,9 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
     }
     if seed >= REAL_SEEDS && seed.is_multiple_of(BAD_CHANGES) {
         return (bad_changes::story(&mut rng), Vec::new());
+    }
+    if seed >= REAL_SEEDS && seed.is_multiple_of(HANDOVERS) {
+        return (handovers::story(&mut rng), Vec::new());
     }
     if seed >= REAL_SEEDS && seed.is_multiple_of(REVERTS) {
         return (reverts::story(&mut rng), Vec::new());

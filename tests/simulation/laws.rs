@@ -41,6 +41,8 @@ pub enum Law {
     LookingDoesNoHarm,
     ABadChangeStopsEarly,
     ARevertRestores,
+    /// Once a run has ended, every operator gets the same remedies for its unfinished work, and they finish it.
+    SameForEveryone,
     /// If the file and the hosts differ, a plan says so, and the plan after its apply is empty.
     TheFileConverges,
 }

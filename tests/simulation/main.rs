@@ -22,6 +22,7 @@ mod canaries;
 mod coverage;
 mod generator;
 mod guards;
+mod handovers;
 mod help;
 mod laws;
 mod operator;

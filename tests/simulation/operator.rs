@@ -1,25 +1,27 @@
 //! Gives the commands of a story to the real engine, phase by phase as `src/cli` does.
 
 mod convergence;
+mod handover;
 mod inputs;
 mod output;
 mod revert;
 mod review;
 mod second;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcdplan::action::Action;
 use etcdplan::amount::TimeSpan;
 use etcdplan::apply::RunOptions;
 use etcdplan::finding::Finding;
 use etcdplan::internal::{
     Backend, Document, Ending, EvidenceFlags, Exit, JournalLine, Notices as _, PlanAge, Purpose,
-    Recording, Request, SessionFlags, Task, check_before_first_step, client_for, end_without_run,
-    host_problems, look, make, plan_live, prepare_recovery, report_of_plan, run_session,
-    status_findings, survey,
+    Recording, Request, SessionFlags, StepKind, Task, check_before_first_step, client_for,
+    end_without_run, host_problems, look, make, plan_live, prepare_recovery, report_of_plan,
+    run_session, status_findings, survey,
 };
 use etcdplan::journal::Fact;
 use etcdplan::member::{ClusterId, Name};
@@ -62,8 +64,17 @@ pub struct Life {
     /// The last change that `plan` has shown.
     review: Option<Rc<review::Review>>,
     before_edit: Option<revert::Snapshot>,
+    journals: Journals,
+}
+
+/// What the journals on one operator's machine say.
+#[derive(Clone, Default)]
+struct Journals {
     /// The plans whose journal ends with success.
     finished: BTreeSet<String>,
+    /// The members that each plan has stopped.
+    stops: BTreeMap<String, BTreeSet<Name>>,
+    last_action: Option<Action>,
 }
 
 impl Life {
@@ -88,7 +99,7 @@ impl Life {
             saved: Vec::new(),
             review: None,
             before_edit: None,
-            finished: BTreeSet::new(),
+            journals: Journals::default(),
         }
     }
 
@@ -100,6 +111,7 @@ impl Life {
                 self.edit(file);
             }
             Line::Revert => self.revert(),
+            Line::Handover => self.hand_over(),
             Line::Run(Command::Help, mishap) => self.follow_first_help(*mishap),
             Line::Run(Command::Doctor, _) => self.follow_doctor(),
             Line::Run(command, mishap) => self.run(command, *mishap),
@@ -387,7 +399,10 @@ impl Life {
         let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
         let mut hosts = Machines(scene.clone());
         if let Some(exit) =
-            end_without_run(&plan, task, None, &cluster, &hosts, &mut |line| output.say(line)).await
+            end_without_run(&plan, task, None, &cluster, &hosts, || false, &mut |line| {
+                output.say(line)
+            })
+            .await
         {
             (output.is_complete, output.findings) = (true, report_of_plan(&plan).findings);
             return Ok(exit);
@@ -408,7 +423,7 @@ impl Life {
             hosts,
             interrupts,
             plan_id: &plan.plan_id,
-            finished: &mut self.finished,
+            journals: &mut self.journals,
         };
 
         let end = run_session(&plan, options, &flags, &mut desk, output).await;
@@ -470,7 +485,7 @@ struct Workstation<'a> {
     hosts: Machines,
     interrupts: watch::Receiver<u32>,
     plan_id: &'a str,
-    finished: &'a mut BTreeSet<String>,
+    journals: &'a mut Journals,
 }
 
 impl Backend for Workstation<'_> {
@@ -490,13 +505,32 @@ impl Backend for Workstation<'_> {
     }
 
     fn write_journal(&mut self, line: JournalLine<'_>) -> Result<(), Finding> {
-        if matches!(line, JournalLine::Fact(Fact::End(left)) if left.is_empty()) {
-            self.finished.insert(self.plan_id.to_owned());
+        let (JournalLine::Fact(fact), plan) = (line, self.plan_id.to_owned()) else {
+            return Ok(());
+        };
+        match (fact, &self.journals.last_action) {
+            (Fact::Act(action), _) => self.journals.last_action = Some(action),
+            (Fact::Answer(None), Some(action)) if StepKind::of(action) == StepKind::Stop => {
+                self.journals.stops.entry(plan).or_default().insert(action.member.clone());
+            }
+            (Fact::End(left), _) if left.is_empty() => _ = self.journals.finished.insert(plan),
+            _ => {}
         }
         Ok(())
     }
 
+    /// The simulated hosts do not show when their data was written, so the times do not matter.
+    fn earlier_stops(&self) -> BTreeMap<Name, i64> {
+        self.journals
+            .stops
+            .get(self.plan_id)
+            .into_iter()
+            .flatten()
+            .map(|name| (name.clone(), 0))
+            .collect()
+    }
+
     fn finished_at(&self) -> Option<&str> {
-        self.finished.contains(self.plan_id).then_some("an earlier time")
+        self.journals.finished.contains(self.plan_id).then_some("an earlier time")
     }
 }

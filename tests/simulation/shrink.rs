@@ -86,7 +86,9 @@ fn simpler_lines(line: &Line, first: &File) -> Vec<Line> {
                 .chain(commands.into_iter().map(|command| Line::Run(command, *mishap)))
                 .collect()
         }
-        Line::Fault(_) | Line::Repair(_) | Line::Erase | Line::Revert => Vec::new(),
+        Line::Fault(_) | Line::Repair(_) | Line::Erase | Line::Revert | Line::Handover => {
+            Vec::new()
+        }
     }
 }
 

@@ -141,6 +141,8 @@ pub enum Line {
     Erase,
     /// A different operator reverts the last edit of the file, applies it, and follows at most one hint.
     Revert,
+    /// A colleague on another machine runs `status --hosts`, and the command with which it continues an apply.
+    Handover,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

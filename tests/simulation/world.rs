@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use etcdplan::internal::RestoreMarker;
 use etcdplan::internal::{LocalSettings, OriginalsFile};
 use etcdplan::member::{ClusterId, MemberId, Name, Role};
 use etcdplan::survey::ListedMember;
@@ -169,6 +170,7 @@ pub struct Data {
     pub wal: Wal,
     /// Whether it was copied from another host, where the member's peers still call it.
     pub is_copy: bool,
+    pub marker: Option<RestoreMarker>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -507,7 +509,7 @@ impl Settings {
 impl Data {
     pub fn new(member: MemberId, replica: Rc<Replica>) -> Self {
         let (format, file_size) = (replica.version, replica.in_use());
-        Self { member, replica, format, file_size, wal: Wal::Whole, is_copy: false }
+        Self { member, replica, format, file_size, wal: Wal::Whole, is_copy: false, marker: None }
     }
 
     /// What `--force-new-cluster` does at a start.

@@ -31,7 +31,7 @@ pub(super) struct RecordState {
     /// The interrupted changes of which this plan is the rest.
     continued: Vec<Scope>,
     pub settings: SettingsState,
-    /// The unfinished change of members that an outage interrupted, if this run only brings the quorum back.
+    /// The unfinished change that an outage interrupted, if this run only brings the quorum back.
     suspended: Option<Intent>,
     /// The last change before this run.
     pub earlier_change: Option<LastChange>,
@@ -105,16 +105,20 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.record.earlier_change =
             last_apply::change(&*self.etcd, seen).await.unwrap_or_default();
         self.inherit_changed_members(earlier.as_ref(), &own, seen);
-        if own.is_upkeep() && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
+        let changes_no_member =
+            own.is_upkeep() || (own.steps.is_empty() && self.plan.leaves_earlier_work());
+        if changes_no_member && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
             self.record.status = Record::Kept;
             return Ok(());
         }
         let needs_intent = |op: Op<'_>| op.changes_members() || matches!(op, Op::MoveData { .. });
         let only_starts = self.plan.is_recovery()
             && !self.plan.has_step(|op| op.replaces_cluster() || needs_intent(op));
-        self.record.suspended = earlier
-            .clone()
-            .filter(|it| only_starts && it.steps.iter().any(|it| needs_intent(it.op())));
+        self.record.suspended = earlier.clone().filter(|intent| {
+            let has_work_left = intent.steps.iter().any(|step| needs_intent(step.op()))
+                || self.leaves_restarts_of(intent, seen);
+            only_starts && has_work_left
+        });
         // The start of an only voter is all that was left of its restart.
         let is_restart = |it: &Intent| it.steps.last().is_some_and(|it| it.op().restarts());
         let ends_restart = only_starts && seen.members.len() == 1 && earlier.iter().any(is_restart);
@@ -127,6 +131,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 .any(|last| !last.finished && last.plan_id.as_str() == self.plan.plan_id);
         self.record.status = if is_begun { Record::Inherited } else { Record::Other };
         Ok(())
+    }
+
+    /// Whether an earlier apply has yet to restart a member that this plan leaves alone, and no other record shows that.
+    fn leaves_restarts_of(&self, earlier: &Intent, seen: &Observation) -> bool {
+        earlier.with_new_settings.is_empty()
+            && earlier.remaining(seen).iter().any(|step| {
+                step.action.op().restarts()
+                    && self.plan.steps_of(&step.action.member).next().is_none()
+            })
     }
 
     /// Notes which members have an unfinished change, whichever run gave it to them.

@@ -9,6 +9,7 @@ use crate::base::finding::{Finding, code};
 use crate::base::json;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::{LastApply, Observation};
+use crate::cluster::op::Op;
 use crate::config::Values;
 use crate::etcd::{is_auth_error, key_unavailable};
 use crate::evidence::given_settings::GivenSettings;
@@ -171,6 +172,17 @@ pub(crate) async fn intent(
         Err(_) if Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY).is_some() => Ok(None),
         intent => intent,
     }
+}
+
+/// The intent of the unfinished apply, or of the unfinished restore that has created this cluster.
+pub(crate) async fn intent_or_restore(etcd: &impl Etcd, seen: &Observation) -> Option<Intent> {
+    seen.last_apply.as_ref().filter(|last| !last.finished)?;
+    let intent =
+        serde_json::from_slice::<IntentPart>(&read(etcd, seen).await.ok()??).ok()?.intent?;
+    let creates_it = |op| matches!(op, Op::Restore { cluster, .. } if cluster == seen.cluster_id);
+    let is_own = intent.base.cluster_id == seen.cluster_id
+        || intent.steps.iter().any(|step| creates_it(step.op()));
+    is_own.then_some(intent)
 }
 
 /// The reboots of an unfinished apply. An observation lacks the record if it has asked a member that was just going

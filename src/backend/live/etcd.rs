@@ -231,6 +231,10 @@ impl Etcd for Cluster {
         lock_holder()
     }
 
+    async fn lock_holder(&self) -> Option<String> {
+        self.lock_holder().await
+    }
+
     async fn try_lock(self: &Arc<Self>) -> Result<LockAttempt<Lock>, Finding> {
         Lock::attempt(self, &lock_holder()).await
     }

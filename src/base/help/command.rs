@@ -23,6 +23,8 @@ pub(crate) enum Verb {
 pub(crate) enum Flag {
     #[strum(to_string = "--restart {0}")]
     Restart(Members),
+    #[strum(to_string = "--reboot {0}")]
+    Reboot(Members),
     #[strum(to_string = "--replace {0}")]
     Replace(Members),
     #[strum(to_string = "--trust NAME")]
@@ -37,6 +39,8 @@ pub(crate) enum Flag {
     FreeSpace,
     #[strum(to_string = "--defragment all --if-free {percent}%")]
     Defragment { percent: u8 },
+    #[strum(to_string = "--defragment {0}")]
+    DefragmentMembers(Members),
     #[strum(to_string = "--allow-outage")]
     AllowOutage,
     #[strum(to_string = "--lost {0}")]
@@ -72,7 +76,9 @@ impl Command {
         self.flags.retain(|old| match (old, &flag) {
             (Flag::Restart(_), Flag::Restart(Members::All)) => false,
             (Flag::Restart(restarted), Flag::Replace(replaced)) => restarted != replaced,
-            (Flag::FreeSpace | Flag::Defragment { .. }, _) => flag == Flag::AllowOutage,
+            (Flag::FreeSpace | Flag::Defragment { .. } | Flag::DefragmentMembers(_), _) => {
+                flag == Flag::AllowOutage
+            }
             _ => *old != flag,
         });
         self.flags.push(flag);
@@ -132,6 +138,8 @@ impl Flag {
         match self {
             Restart(_)
             | Replace(_)
+            | Self::Reboot(_)
+            | Self::DefragmentMembers(_)
             | Trust
             | Refresh
             | Downgrade

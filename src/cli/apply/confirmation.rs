@@ -71,6 +71,15 @@ pub(super) fn confirm_all<'p>(
     ask(&lines, lead, &answers, console)
 }
 
+/// Asks whether to drop the record of an earlier apply's unfinished work. `--yes` never agrees to that.
+pub(super) fn agrees_to_drop(args: &Apply, console: Console) -> bool {
+    let lines =
+        ["An earlier apply has left work undone. Press Enter to keep it on record.".to_owned()];
+    console.can_ask
+        && !args.yes
+        && ask(&lines, "To abandon that work,", &["abandon"], console).is_ok()
+}
+
 /// One prompt covers several clusters, but not a danger to data or TLS that has come up since.
 pub(super) fn check_was_confirmed(plan: &Document, confirmed: &[Finding]) -> Result<(), Finding> {
     let is_new =

@@ -65,7 +65,7 @@ pub(crate) fn journal_line(line: &str) -> Option<ShownLine> {
         Entry::Complete => "every step is done".to_owned(),
     };
     let kind = match &entry {
-        Entry::Begun { by, .. } => LineKind::Begin { by: by.clone(), invocation: None },
+        Entry::Begun { by, .. } => LineKind::Begin { by: by.clone() },
         Entry::Stopped { code, .. } => LineKind::End { code: Some(code.clone()) },
         Entry::Complete => LineKind::End { code: None },
         Entry::Intent { .. } | Entry::Outcome { .. } => LineKind::Other,

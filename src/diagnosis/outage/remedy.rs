@@ -9,6 +9,7 @@ use super::prospect::Prospect;
 use super::{Fault, Outage, Place};
 use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, HOW_TO_REPORT, Hint};
+use crate::base::text::Text;
 use crate::cluster::member::{Name, Role};
 use crate::cluster::quorum::Standing;
 use crate::diagnosis::listed;
@@ -18,6 +19,9 @@ use crate::plan::start_obstacles::Cause;
 use by_hand::by_hand;
 use commands::apply;
 
+/// The caveat for any remedy that could collide with a run on another machine.
+pub(crate) const MAY_BE_RUNNING: &str = "an apply may still be running elsewhere, because a restore, a destroy or an outage leaves no lock: ask your team first";
+
 /// Members that are down for the same cause.
 #[derive(Debug, Serialize)]
 pub(crate) struct Incident {
@@ -26,6 +30,9 @@ pub(crate) struct Incident {
     pub remedy: Remedy,
     #[serde(skip)]
     pub finding: Finding,
+    /// The details of the finding that describe the fault, and not its remedy.
+    #[serde(skip)]
+    pub evidence: Vec<Text>,
 }
 
 /// In the order in which they can be followed.
@@ -84,6 +91,9 @@ impl<'a> Remedies<'a> {
                     .detail("most hosts have that id, so the cluster that answers may be the one that was restored manually")
                     .help("set `cluster.id` in the topology file to the id of the correct cluster");
             } else {
+                if incident.cause == Cause::Stopped && !self.outage.has_quorum() {
+                    self.add_caveats(&mut incident.finding);
+                }
                 incident.finding.help = by_hand(&group);
                 self.add_commands(&mut incident.finding, &group);
                 self.add_way_back_from_join(&mut incident.finding, &group);
@@ -104,6 +114,18 @@ impl<'a> Remedies<'a> {
             }
         }
         all
+    }
+
+    /// Warns that a restore or a destroy may have stopped the members on purpose.
+    fn add_caveats(&self, finding: &mut Finding) {
+        finding.details.insert(0, MAY_BE_RUNNING.into());
+        let unread = self.outage.places.iter().filter(|place| place.seen.is_none());
+        let hosts: Vec<_> = unread.map(|place| format!("`{}`", place.site.host)).collect();
+        if !hosts.is_empty() {
+            finding
+                .details
+                .push(format!("not checked for restored data: {}", listed(hosts)).into());
+        }
     }
 
     /// The remedies of all faults as one sequence: first the work by hand, and then the commands.
@@ -191,7 +213,14 @@ impl<'a> Remedies<'a> {
         let finding = finding.details(with_writes.map(|(place, _)| {
             place.at_host("that data may have acknowledged writes that this cluster lacks")
         }));
-        Some(Incident { members, cause: first.cause, remedy: self.remedy(place, first), finding })
+        let evidence = finding.details.clone();
+        Some(Incident {
+            members,
+            cause: first.cause,
+            evidence,
+            remedy: self.remedy(place, first),
+            finding,
+        })
     }
 
     fn remedy(&self, place: &Place<'_>, fault: &Fault) -> Remedy {

@@ -79,7 +79,13 @@ impl<'a> Outage<'a> {
             finding.details.extend(details);
             finding.help.extend(help);
         }
-        Some(Incident { members, cause: Cause::Split, remedy: Remedy::Choose, finding })
+        Some(Incident {
+            members,
+            cause: Cause::Split,
+            remedy: Remedy::Choose,
+            evidence: finding.details.clone(),
+            finding,
+        })
     }
 
     /// Whether a host has data apart from the cluster's, with writes that the cluster may lack.

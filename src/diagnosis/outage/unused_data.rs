@@ -51,6 +51,12 @@ impl Outage<'_> {
                 .help(rename.say("rename it").at(format!("`{}`", place.site.host)));
             step = Hint::default().next();
         }
-        Some(Incident { members, cause: Cause::UnusedData, remedy: Remedy::Choose, finding })
+        Some(Incident {
+            members,
+            cause: Cause::UnusedData,
+            remedy: Remedy::Choose,
+            evidence: finding.details.clone(),
+            finding,
+        })
     }
 }

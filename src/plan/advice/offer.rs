@@ -42,6 +42,14 @@ impl Offer {
                 let if_free = Some(LeastFree::Percent(*percent));
                 *task = Task::Upkeep(UpkeepRequest::Defragment { members: None, if_free });
             }
+            Flag::DefragmentMembers(members) => {
+                let members = Some(names(members, topology)?.into_iter().collect());
+                *task = Task::Upkeep(UpkeepRequest::Defragment { members, if_free: None });
+            }
+            Flag::Reboot(members) => {
+                let asked = change(task)?;
+                (asked.reboots, asked.members.restart) = (true, names(members, topology)?);
+            }
             Flag::Restart(members) => {
                 change(task)?.members.restart.extend(names(members, topology)?);
             }

@@ -69,7 +69,7 @@ fn choose(
     let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else {
         return Resumption { draft: fresh, notice: None };
     };
-    let instead = |draft: Draft| Resumption { notice: work_left(&draft, intent, &now.live), draft };
+    let instead = |draft: Draft| Resumption { notice: work_left(&draft, intent, now), draft };
     // Reboots have a record of their own, by which a new plan leaves out those that are done.
     if request.reboots() || !intent.reboots.0.is_empty() {
         return instead(fresh);
@@ -113,7 +113,8 @@ fn choose(
     } else if !is_moving {
         let left = request.without_replacing(&interrupted.new_members());
         let rest = left.map_or(fresh, |left| find_steps(now, &left));
-        if interrupted.has_unrecorded_start(&rest, request) {
+        let is_all_done = interrupted.rest().is_empty() && !rest.is_refused();
+        if is_all_done || interrupted.has_unrecorded_start(&rest, request) {
             return instead(rest);
         }
     }
@@ -207,7 +208,8 @@ fn work(steps: &[Step]) -> impl Iterator<Item = &Action> {
 }
 
 /// Warns about work that the unfinished apply has left undone, if neither the members nor this plan show it.
-fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Finding> {
+fn work_left(plan: &Document, intent: &Intent, recording: &Recording) -> Option<Finding> {
+    let (now, hosts) = (&recording.live, recording.evidence.hosts.as_ref());
     let mut left = Vec::new();
     for step in intent.steps.iter().filter(|step| step.op().interrupts()) {
         let is_its = |old: &&LiveMember| {
@@ -225,7 +227,10 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
         if now.member(old.id).is_none() {
             let has_its_place =
                 |new: &LiveMember| new.name.is_some() && new.peer_urls == old.peer_urls;
-            if !now.members.iter().any(has_its_place) {
+            let is_seen_stopped = hosts
+                .and_then(|hosts| hosts.facts_of_member(old.id))
+                .is_some_and(|it| it.process.is_none());
+            if !now.members.iter().any(has_its_place) && !is_seen_stopped {
                 left.push(format!(
                     "{old} was removed, and may still be running at `{}`",
                     old.peer_urls
@@ -242,7 +247,7 @@ fn work_left(plan: &Document, intent: &Intent, now: &Observation) -> Option<Find
             && !is_planned
             && !is_withdrawn
             && !is_compared
-            && !intent.restarted.done.contains_key(&old.id)
+            && now.member(old.id).is_some_and(|member| !intent.is_restart_done(old, member))
         {
             left.push(format!("{old} was to be restarted, and may have its old settings"));
         }

@@ -31,10 +31,7 @@ impl Life {
             return;
         };
 
-        // This operator has none of the first one's local state.
-        self.world.deferred = <_>::default();
-        self.finished.clear();
-        self.unfinished = None;
+        self.change_machines();
         self.edit(&before.file);
 
         self.run(&Command::Apply(Flags::default()), None);
@@ -47,7 +44,7 @@ impl Life {
         self.judge.require(is_restored, Law::ARevertRestores, "a member lacks its first settings");
     }
 
-    fn has_succeeded(&self) -> bool {
+    pub(super) fn has_succeeded(&self) -> bool {
         self.last.as_ref().is_some_and(|(_, output)| output.exit == Some(Exit::Done))
     }
 }

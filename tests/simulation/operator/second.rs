@@ -1,6 +1,5 @@
 //! A second operator, on another machine, who changes a setting while the first one's command is suspended.
 
-use std::collections::BTreeSet;
 use std::mem;
 
 use crate::laws::Judge;
@@ -15,7 +14,7 @@ impl Life {
     pub(super) fn second_operator(&self, mishap: Option<Mishap>) -> Option<Box<Self>> {
         (mishap?.blow == Blow::Accident(Accident::Suspend)).then(|| {
             let transcript = self.transcript.as_ref().map(|_| Vec::new());
-            Box::new(Self { transcript, review: None, finished: BTreeSet::new(), ..self.clone() })
+            Box::new(Self { transcript, review: None, journals: <_>::default(), ..self.clone() })
         })
     }
 

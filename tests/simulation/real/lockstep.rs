@@ -85,7 +85,7 @@ impl Lockstep {
                 return Ok(());
             }
             Line::Fault(fault) => self.desk.cluster.suffer(*fault),
-            Line::Repair(_) | Line::Revert => unreachable!("it is left out"),
+            Line::Repair(_) | Line::Revert | Line::Handover => unreachable!("it is left out"),
             Line::Erase => {
                 self.desk.cluster.hosts.erase(self.desk.file.minor);
                 self.acknowledged.clear();

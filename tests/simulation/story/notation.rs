@@ -163,6 +163,7 @@ impl Display for Line {
             Self::Fault(fault) => fault.fmt(f),
             Self::Repair(Repair { kind, host }) => write!(f, "{kind} {host}"),
             Self::Revert => f.write_str("revert"),
+            Self::Handover => f.write_str("handover"),
             Self::Erase => f.write_str("erase"),
         }
     }
@@ -174,6 +175,9 @@ impl FromStr for Line {
     fn from_str(text: &str) -> Result<Self, String> {
         if let Some(file) = text.strip_prefix("file ") {
             return file.parse().map(Self::File);
+        }
+        if text == "handover" {
+            return Ok(Self::Handover);
         }
         if text == "revert" {
             return Ok(Self::Revert);

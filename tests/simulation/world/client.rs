@@ -419,6 +419,15 @@ impl Etcd for Client {
         "ops".to_owned()
     }
 
+    async fn lock_holder(&self) -> Option<String> {
+        let is_held = self.world(|world| {
+            world
+                .leading()
+                .is_some_and(|it| it.lock.is_some_and(|lock| lock.taken_in == it.cluster))
+        });
+        is_held.then(|| self.holder())
+    }
+
     async fn try_lock(self: &Arc<Self>) -> Result<LockAttempt<HeldLock>, Finding> {
         if self.scene.with(|state| state.endpoints.is_empty()) {
             self.look().await.map_err(|mut why| why.remove(0))?;

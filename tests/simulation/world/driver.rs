@@ -11,7 +11,8 @@ use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ControlPlane, DiskInspections, Document, Hook, HookCall,
     HostOperations, HostReport, HostSection, HostSettings, Inspected, Inspection, Job, JobKind,
     OnCopy, ProcessIds, Purpose, Recording, Say, SettingsBase, Sites, StartOriginals, StoredState,
-    V2Keys, check_before_start, check_disks_are_empty, check_owner, review_findings,
+    UnstartedRestore, V2Keys, check_before_start, check_disks_are_empty, check_owner,
+    review_findings,
 };
 use etcdplan::machines::Script;
 use etcdplan::member::{ClusterId, Health, MemberId, Name};
@@ -69,37 +70,13 @@ impl World {
             (_, None, Some(data)) => (DiskState::PutAside, data),
             (_, None, None) => return Ok(None),
         };
-        let replica = &data.replica;
-        let log = Log {
-            terms: (*replica.terms).clone(),
-            last: replica.index,
-            committed: replica.index,
-            beginning: replica.beginning().filter(|_| data.wal == Wal::Whole),
-        };
-        let lists = [replica.members.clone(), replica.members.clone()];
-        let flaw = match data.wal {
-            Wal::Whole => None,
-            _ if replica.members.is_empty() => Some(Flaw::LostData),
-            _ => Some(Flaw::LostLog),
-        };
-        // Only the WAL has the ids.
-        let ids = (data.wal != Wal::Deleted).then_some((data.member, replica.cluster));
-        let (member, cluster) = ids.unwrap_or_default();
-        let disk = Disk { member, cluster, state, flaw, log, lists };
-        let revision = Some(replica.revision());
-        Ok(Some(Inspection {
-            disk,
-            v2_keys: V2Keys::Absent,
-            has_incomplete_log: false,
-            revision,
-            stale_members: Vec::new(),
-            database: StoredState {
-                cluster_version: format!("3.{}.0", replica.version).parse().ok(),
-                db_size: Some(Size(data.file_size)),
-                has_alarm: replica.has_alarm,
-                is_downgrading: replica.downgrade.is_some(),
-            },
-        }))
+        let mut found = inspection(data, state);
+        found.unstarted_restore = host.unstarted_restore();
+        if found.unstarted_restore.is_some() {
+            found.replaced =
+                host.aside.as_ref().map(|old| inspection(old, DiskState::PutAside).into());
+        }
+        Ok(Some(found))
     }
 
     fn inherit_quota(&mut self, job: &Job, site: &Site) {
@@ -254,8 +231,51 @@ impl World {
             may_lack_writes: may_lack_writes || old.may_lack_writes,
             ..Replica::new(*cluster, vec![only], old.version.clamp(oldest, host.installed))
         };
-        host.data = Some(Data::new(*new_member, Rc::new(replica)));
+        host.data =
+            Some(Data { marker: job.restore_marker(), ..Data::new(*new_member, Rc::new(replica)) });
         Ok(())
+    }
+}
+
+impl Host {
+    pub(super) fn unstarted_restore(&self) -> Option<UnstartedRestore> {
+        let data =
+            self.data.as_ref().filter(|data| data.replica.index == 1 && data.wal == Wal::Whole)?;
+        let marker = Some(data.marker.clone()?);
+        self.process.is_none().then_some(UnstartedRestore { marker })
+    }
+}
+
+fn inspection(data: &Data, state: DiskState) -> Inspection {
+    let replica = &data.replica;
+    let log = Log {
+        terms: (*replica.terms).clone(),
+        last: replica.index,
+        committed: replica.index,
+        beginning: replica.beginning().filter(|_| data.wal == Wal::Whole),
+    };
+    let lists = [replica.members.clone(), replica.members.clone()];
+    let flaw = match data.wal {
+        Wal::Whole => None,
+        _ if replica.members.is_empty() => Some(Flaw::LostData),
+        _ => Some(Flaw::LostLog),
+    };
+    // Only the WAL has the ids.
+    let ids = (data.wal != Wal::Deleted).then_some((data.member, replica.cluster));
+    let (member, cluster) = ids.unwrap_or_default();
+    let disk = Disk { member, cluster, state, flaw, log, lists };
+    let revision = Some(replica.revision());
+    Inspection {
+        disk,
+        v2_keys: V2Keys::Absent,
+        revision,
+        database: StoredState {
+            cluster_version: format!("3.{}.0", replica.version).parse().ok(),
+            db_size: Some(Size(data.file_size)),
+            has_alarm: replica.has_alarm,
+            is_downgrading: replica.downgrade.is_some(),
+        },
+        ..Inspection::default()
     }
 }
 

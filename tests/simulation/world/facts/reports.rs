@@ -23,11 +23,7 @@ impl World {
         serde_json::from_value(json!({ "live": live, "reports": reports })).unwrap()
     }
 
-    pub(in crate::world) fn facts_of_all(
-        &mut self,
-        topology: &Topology,
-        live: Option<&Observation>,
-    ) -> Sites {
+    pub fn facts_of_all(&mut self, topology: &Topology, live: Option<&Observation>) -> Sites {
         serde_json::from_value(self.reports(topology, live).into()).unwrap()
     }
 
@@ -82,6 +78,9 @@ impl World {
             ]);
             facts["process"] = json!({ "pid": 130, "isSupervised": true, "settings": settings });
         }
+        facts["data"]["aside"] =
+            host.aside.iter().map(|old| format!("member.{}", old.replica.cluster)).collect();
+        facts["data"]["unstartedRestore"] = json!(host.unstarted_restore());
         let Some(data) = host.data.as_ref().filter(|_| !host.is_data_hidden()) else {
             return facts;
         };

@@ -1,0 +1,168 @@
+//! Unfinished work: what an apply has left undone, and how to continue it or back out.
+//!
+//! It is decided from the cluster and the hosts alone, so everyone gets the same answer. No journal is read here.
+//!
+//! | work | evidence | decided in |
+//! |---|---|---|
+//! | a change or upkeep | the intent in the cluster | `remaining.rs`, `change.rs` |
+//! | a restore, until its cluster starts | renamed and restored data, stopped API servers | `restore.rs` |
+
+mod change;
+pub(super) mod remaining;
+mod restore;
+
+use crate::base::finding::Finding;
+use crate::cluster::member::Health;
+use crate::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
+use crate::cluster::op::Op;
+use crate::evidence::hosts::Sites;
+use crate::evidence::intent::Intent;
+use crate::evidence::recording::Evidence;
+use crate::plan::request::Request;
+use crate::topology::Topology;
+
+use remaining::RemainingStep;
+pub(crate) use restore::RestoreStage;
+
+/// What the cluster and the hosts show of an unfinished apply, which may be nothing.
+#[derive(Debug, Default)]
+pub struct UnfinishedWork {
+    /// The operator's topology file.
+    pub file: Option<Topology>,
+    /// The policy and hooks of that file.
+    pub request: Request,
+    /// Absent if no member answers.
+    pub live: Option<Observation>,
+    /// The intent, and what else the advised commands are planned from.
+    pub evidence: Evidence,
+    /// Empty if the hosts were not read.
+    pub sites: Sites,
+    /// Who holds the cluster's lock.
+    pub lock_holder: Option<String>,
+}
+
+impl UnfinishedWork {
+    pub(crate) fn exists(&self) -> bool {
+        self.record().is_some() || self.intent().is_some() || self.restore_stage().is_some()
+    }
+
+    /// The cluster's record of the last apply, unless that has finished.
+    pub(crate) fn record(&self) -> Option<&LastApply> {
+        self.live.as_ref()?.last_apply.as_ref().filter(|last| !last.finished)
+    }
+
+    /// Whether clients are affected, so that a script must not take the cluster for healthy.
+    pub(crate) fn affects_clients(&self) -> bool {
+        self.restore_stage().is_some()
+            || self.serving().is_none()
+            || self.down().any(|it| self.was_working_on(it))
+    }
+
+    /// Whether a voter was removed, and not yet replaced.
+    pub(crate) fn lacks_voter(&self) -> bool {
+        let Some((intent, live)) = self.intent().zip(self.live.as_ref()) else { return false };
+        live.voters().count() < intent.base.voters().count()
+    }
+
+    /// The member that is down in the middle of a move. A start by hand might use the wrong host.
+    pub(crate) fn moving_member(&self) -> Option<&LiveMember> {
+        let remaining = self.remaining();
+        let is_move = |step: &&RemainingStep<'_>| matches!(step.action.op(), Op::MoveData { .. });
+        let mut moved = remaining.iter().filter(is_move).filter_map(|step| step.now);
+        moved.find(|member| is_down(member) && self.was_working_on(member))
+    }
+
+    /// Describes what is left, and what the hosts have.
+    pub(crate) fn description(&self) -> Vec<String> {
+        let steps: Vec<_> = self.remaining().iter().map(ToString::to_string).collect();
+        let mut lines = Vec::new();
+        if !steps.is_empty() {
+            lines.push(format!("left to do: {}", steps.join("; ")));
+        } else if self.intent().is_some() {
+            lines.push("all of its steps are done".to_owned());
+        }
+        lines.extend(self.describe_restore());
+        lines
+    }
+
+    /// A problem that the apply has not caused, and that must be fixed before it can continue.
+    pub(crate) fn unrelated_trouble(&self) -> Option<String> {
+        if self.restore_stage().is_some_and(|stage| stage != RestoreStage::Started) {
+            return None;
+        }
+        let Some(live) = self.serving() else {
+            let is_planned = self.allowed_outage() && self.moving_member().is_some();
+            return (!is_planned).then(|| "the cluster has no quorum".to_owned());
+        };
+        if self.lock_holder.is_some() {
+            return None;
+        }
+
+        // What was wrong when the plan was made is no surprise to it, and may be what it repairs.
+        let base = &self.intent()?.base;
+        let is_new =
+            |alarm| live.disturbances.contains_key(alarm) && !base.disturbances.contains_key(alarm);
+        if self.restore_stage().is_none()
+            && (is_new(&Disturbance::NoSpace) || is_new(&Disturbance::Corrupt))
+        {
+            return Some("an alarm blocks writes".to_owned());
+        }
+        let mut newly_down = self.down().filter(|member| base.down().all(|id| id != member.id));
+        let other = newly_down.find(|member| !self.was_working_on(member))?;
+        Some(format!("{other} is down"))
+    }
+
+    /// Adds the hints that continue the work, and those that back out of it.
+    pub(crate) fn add_remedies(&self, finding: &mut Finding) {
+        let way_back = if let Some(stage) = self.restore_stage() {
+            self.continue_restore(stage, finding);
+            self.undo_restore(stage)
+        } else {
+            self.continue_change(finding);
+            self.undo_change()
+        };
+        match way_back {
+            Ok(hints) => finding.help.extend(hints.into_iter().map(Into::into)),
+            Err(why) => finding.details.push(format!("you cannot back out: {why}").into()),
+        }
+    }
+
+    /// The cluster, if it has a quorum.
+    pub(crate) fn serving(&self) -> Option<&Observation> {
+        self.live.as_ref().filter(|live| live.standing().has_quorum())
+    }
+
+    const fn intent(&self) -> Option<&Intent> {
+        self.evidence.intent.as_ref()
+    }
+
+    fn remaining(&self) -> Vec<RemainingStep<'_>> {
+        let Some((intent, live)) = self.intent().zip(self.live.as_ref()) else { return Vec::new() };
+        intent.remaining(live)
+    }
+
+    fn down(&self) -> impl Iterator<Item = &LiveMember> {
+        self.live.iter().flat_map(|live| &live.members).filter(|member| is_down(member))
+    }
+
+    /// Whether the apply has started this member, or had reached it when it stopped.
+    fn was_working_on(&self, member: &LiveMember) -> bool {
+        let remaining = self.remaining();
+        let mut on_members = remaining.iter().filter(|step| !step.action.op().is_upkeep());
+        let next = on_members.find_map(|step| step.now);
+        next.is_some_and(|next| next.id == member.id)
+            || self.evidence.unfinished_starts.contains_key(&member.id)
+            || self.intent().is_some_and(|intent| intent.has_restarted(member.id))
+    }
+
+    /// Whether the apply's plan has a step without a quorum.
+    fn allowed_outage(&self) -> bool {
+        let Some(intent) = self.intent() else { return false };
+        // The record that the only voter's host keeps during its move has no scope.
+        intent.scopes.last().map_or(self.record().is_none(), |scope| scope.min_can_lose < 0)
+    }
+}
+
+fn is_down(member: &LiveMember) -> bool {
+    !member.health.may_run() || member.health == Health::Unknown
+}

@@ -1,0 +1,289 @@
+//! The commands that continue an unfinished change or back out of it, planned for the cluster as it is now.
+
+use std::collections::BTreeSet;
+
+use super::remaining::RemainingStep;
+use super::{UnfinishedWork, is_down};
+use crate::base::finding::Finding;
+use crate::base::help::{Command, Flag, Hint, Members, Verb};
+use crate::base::json;
+use crate::base::version::Version;
+use crate::cluster::action::Action;
+use crate::cluster::member::Name;
+use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
+use crate::evidence::intent::Intent;
+use crate::evidence::recording::Recording;
+use crate::plan::advice::Advisor;
+use crate::plan::document::Document;
+use crate::plan::host_settings::reverts::keeps_originals;
+use crate::plan::way_back::{DATA_MAY_HAVE_MOVED, MEMBER_IS_REMOVED, NAME_OLD_VALUES};
+use crate::topology::{MemberSpec, Topology};
+
+impl UnfinishedWork {
+    pub(super) fn continue_change(&self, finding: &mut Finding) {
+        let Some(intent) = self.intent() else {
+            finding.details.push("the cluster has no record of its steps".into());
+            return finding
+                .help
+                .push(Hint::when("to see what the file still asks for").run(Verb::Plan).into());
+        };
+
+        let command = self.continuing_command(intent);
+        let goal = if self.remaining().is_empty() {
+            "to record that it has finished"
+        } else {
+            "to continue"
+        };
+        if self.file.iter().any(|file| self.continues_with(file, intent, &command)) {
+            return self.offer(finding, Hint::when(goal).run(command));
+        }
+
+        if self.file.is_some() {
+            finding.details.push("it used a different version of the topology file".into());
+        }
+        let hint = Hint::when(goal).say("get its version of the file first").run(command);
+        finding.help.push(hint.unchecked().into());
+    }
+
+    /// The hints that undo the change, or why there are none.
+    pub(super) fn undo_change(&self) -> Result<Vec<Hint>, &'static str> {
+        let (Some(intent), Some(live), Some(file)) = (self.intent(), self.serving(), &self.file)
+        else {
+            return Ok(Vec::new());
+        };
+        if intent.is_upkeep() || !intent.reboots.0.is_empty() || intent.base.leader.is_none() {
+            return Ok(Vec::new());
+        }
+        if intent.base.members.iter().any(|old| live.member(old.id).is_none()) {
+            return Err(MEMBER_IS_REMOVED);
+        }
+        let is_move = |action: &&Action| matches!(action.op(), Op::MoveData { .. });
+        let moves_left = self.remaining().iter().map(|step| step.action).filter(is_move).count();
+        if moves_left < intent.steps.iter().filter(is_move).count() {
+            return Err(DATA_MAY_HAVE_MOVED);
+        }
+
+        let restart = self.restarts_to_undo(intent, live);
+        let mut edits = vec![self.undoing_edit(intent, file, !restart.is_empty())];
+        let old_version = version_to_return_to(intent, live);
+        edits.extend(old_version.map(|old| {
+            format!("set `cluster.version` to `{old}`, make sure that etcd {old} is installed")
+        }));
+
+        let previous = previous_topology(file, intent, old_version);
+        let command = self
+            .with_outage_if_needed(&previous, Verb::Apply.with(names_flag(Flag::Restart, restart)));
+        let plan = self
+            .plan(&previous, &command)
+            .ok_or("a plan for the previous file would be refused now")?;
+
+        let removed = plan.steps.iter().filter(|step| step.op() == Op::Remove);
+        let title =
+            match removed.filter_map(|step| step.member_id).find_map(|id| intent.base.member(id)) {
+                Some(member) => format!("to back out, which replaces {member} with a new member"),
+                None => "to back out, which loses no data".to_owned(),
+            };
+        let words = format!("{}, and apply it", edits.join(", "));
+        Ok(vec![Hint::alternative(title).say(words).run(command).planned()])
+    }
+
+    /// Adds a hint whose command the planner accepts, or else what stands in its way.
+    pub(super) fn offer(&self, finding: &mut Finding, hint: Hint) {
+        match (&self.file, &self.live) {
+            (Some(file), Some(live)) => {
+                self.ask_planner(file, live, |advisor| advisor.offer(finding, hint, &[]))
+            }
+            _ => finding.help.push(hint.unchecked().into()),
+        }
+    }
+
+    /// An `apply` with only the flags that the remaining steps need.
+    fn continuing_command(&self, intent: &Intent) -> Command {
+        let (mut flags, mut frees_space) = (Vec::new(), false);
+        let [mut restart, mut reboot, mut replace, mut defragment]: [BTreeSet<Name>; 4] =
+            Default::default();
+        let remaining = self.remaining();
+        for step in &remaining {
+            let name = step.action.member.clone();
+            match step.action.op() {
+                Op::Restart { .. } if step.is_reboot => _ = reboot.insert(name),
+                Op::Restart { .. } | Op::Start { .. } if self.needs_restart_flag(intent, *step) => {
+                    restart.insert(name);
+                }
+                // Once the old member is gone, the flag would mean the new one.
+                Op::AddLearner { peer_urls } => {
+                    let mut leaving = remaining.iter().filter(|it| it.action.op() == Op::Remove);
+                    if leaving.any(|it| it.now.is_some_and(|old| old.peer_urls == *peer_urls)) {
+                        replace.insert(name);
+                    }
+                }
+                Op::Defragment { .. } => _ = defragment.insert(name),
+                Op::Compact { .. } | Op::Disarm { .. } => frees_space = intent.is_upkeep(),
+                _ => {}
+            }
+        }
+
+        if frees_space {
+            flags.push(Flag::FreeSpace);
+        } else if intent.is_upkeep() {
+            flags.extend(names_flag(Flag::DefragmentMembers, defragment));
+        }
+        flags.extend(names_flag(Flag::Restart, restart));
+        flags.extend(names_flag(Flag::Reboot, reboot));
+        flags.extend(names_flag(Flag::Replace, replace));
+        if remaining.iter().any(|step| is_downgrade(intent, *step)) {
+            flags.push(Flag::Downgrade);
+        }
+
+        let command = Verb::Apply.with(flags);
+        match &self.file {
+            Some(file) => self.with_outage_if_needed(file, command),
+            None => command,
+        }
+    }
+
+    /// Whether nothing but `--restart` asks for a start: neither the file, nor the record of the settings.
+    fn needs_restart_flag(&self, intent: &Intent, step: RemainingStep<'_>) -> bool {
+        let name = &step.action.member;
+        let Some(member) = step.now.filter(|member| member.name.is_some()) else { return false };
+        let mut own = intent.steps.iter().filter(|it| it.member == *name);
+        if own.any(|it| matches!(it.op(), Op::UpdatePeerUrls { .. } | Op::MoveData { .. })) {
+            return false;
+        }
+
+        let entry = self.file.as_ref().and_then(|file| file.member(name));
+        let is_in_file = intent.with_new_settings.contains(&member.id)
+            || member.name.as_ref() != Some(name)
+            || entry.is_some_and(|entry| entry.client_urls != member.client_urls)
+            || step.action.op().started_version(None).is_some_and(|to| Some(to) != member.version);
+        is_down(member) || !is_in_file
+    }
+
+    /// Adds `--allow-outage` if the apply had an outage too, and the command is refused without it.
+    fn with_outage_if_needed(&self, file: &Topology, command: Command) -> Command {
+        if self.allowed_outage() && self.plan(file, &command).is_none() {
+            return command.with(Flag::AllowOutage);
+        }
+        command
+    }
+
+    /// Whether this file is that of the apply, or at least gives the same steps. An older one would undo the change.
+    fn continues_with(&self, file: &Topology, intent: &Intent, command: &Command) -> bool {
+        if intent.topology_digest == json::digest(file) || intent.is_upkeep() {
+            return true;
+        }
+        // The steps do not show which values a start writes.
+        if intent.writes_unrecorded_settings || !intent.with_new_settings.is_empty() {
+            return false;
+        }
+
+        let Some(plan) = self.plan(file, command) else { return false };
+        let planned = plan.steps.iter().filter(|step| !step.op().is_upkeep());
+        let planned: Vec<_> = planned.map(|step| step.action.as_saved()).collect();
+        let is_planned = |step: &RemainingStep<'_>| {
+            step.action.op().is_upkeep() || planned.contains(step.action)
+        };
+        planned.iter().all(|action| intent.steps.contains(action))
+            && self.remaining().iter().all(is_planned)
+    }
+
+    /// The old members that the previous file would not restart by itself.
+    fn restarts_to_undo(&self, intent: &Intent, live: &Observation) -> BTreeSet<Name> {
+        let moving = self.moving_member().map(|member| member.id);
+        let needs_restart = |old: &&LiveMember| {
+            let Some(now) = live.member(old.id) else { return false };
+            let was_started = intent.has_restarted(old.id)
+                || self.evidence.unfinished_starts.contains_key(&old.id);
+            let is_left_down = is_down(now) && self.was_working_on(now);
+            Some(old.id) != moving
+                && (is_left_down || (was_started && intent.with_new_settings.is_empty()))
+        };
+        intent
+            .base
+            .members
+            .iter()
+            .filter(needs_restart)
+            .filter_map(|old| old.name.clone())
+            .collect()
+    }
+
+    /// The edit that undoes the apply. A deleted line restores a setting only with a record and its originals.
+    fn undoing_edit(&self, intent: &Intent, file: &Topology, restarts: bool) -> String {
+        let lacks_originals = !intent.with_new_settings.is_empty() && !keeps_originals(file);
+        if (lacks_originals && !self.evidence.unfinished_starts.is_empty())
+            || (restarts && intent.writes_unrecorded_settings)
+        {
+            return format!("undo any edit of `members`, {NAME_OLD_VALUES}");
+        }
+        "undo any edit of the file".to_owned()
+    }
+
+    /// The plan of a command. Returns `None` if it is refused.
+    fn plan(&self, file: &Topology, command: &Command) -> Option<Document> {
+        self.ask_planner(file, self.live.as_ref()?, |advisor| advisor.accepted_plan(command))
+    }
+
+    fn ask_planner<T>(
+        &self,
+        file: &Topology,
+        live: &Observation,
+        question: impl FnOnce(Advisor<'_>) -> T,
+    ) -> T {
+        let mut topology = file.clone();
+        let mut seen = Recording { live: live.clone(), evidence: self.evidence.clone() };
+        if self.restore_stage().is_some() {
+            // An earlier hint has corrected the id, and a plan ignores the intent of the replaced cluster.
+            topology.cluster.id = Some(live.cluster_id);
+            seen.evidence.intent.take_if(|intent| intent.base.cluster_id != live.cluster_id);
+        }
+        question(Advisor {
+            topology: &topology,
+            seen: &seen,
+            request: &self.request,
+            is_refused: false,
+        })
+    }
+}
+
+/// A flag that names these members, unless there are none.
+pub(super) fn names_flag(flag: fn(Members) -> Flag, names: BTreeSet<Name>) -> Option<Flag> {
+    (!names.is_empty()).then(|| flag(Members::named(names)))
+}
+
+fn is_downgrade(intent: &Intent, step: RemainingStep<'_>) -> bool {
+    let runs = step.now.and_then(|member| member.version);
+    let goes_back = step
+        .action
+        .op()
+        .started_version(None)
+        .zip(runs)
+        .is_some_and(|(to, runs)| to.is_minor_before(runs));
+    goes_back && intent.steps.iter().any(|it| matches!(it.op(), Op::EnableDowngrade { .. }))
+}
+
+/// The version from before the apply, if a member runs a different one now.
+fn version_to_return_to(intent: &Intent, live: &Observation) -> Option<Version> {
+    let changed = |old: &LiveMember| {
+        let runs = live.member(old.id)?.version?;
+        old.version.filter(|ran| *ran != runs)
+    };
+    intent.base.members.iter().filter_map(changed).min()
+}
+
+/// The file as it must have been before the change, as far as the members show that.
+fn previous_topology(file: &Topology, intent: &Intent, version: Option<Version>) -> Topology {
+    let mut previous = Topology { members: Vec::new(), ..file.clone() };
+    for old in &intent.base.members {
+        let Some(name) = old.name.clone() else { continue };
+        let (peer_urls, client_urls) = (old.peer_urls.clone(), old.client_urls.clone());
+        let mut entry =
+            MemberSpec { name, peer_urls, client_urls, role: old.role, ..MemberSpec::default() };
+        entry.complete(&file.host, &file.services());
+        previous.members.push(entry);
+    }
+
+    let oldest = intent.base.members.iter().filter_map(|member| member.version).min();
+    previous.cluster.version = version.or(file.cluster.version.and(oldest));
+    previous
+}

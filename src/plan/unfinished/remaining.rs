@@ -1,0 +1,159 @@
+//! The steps of an unfinished apply that the cluster does not show as done, whoever has done the others.
+
+use std::fmt;
+
+use crate::cluster::action::Action;
+use crate::cluster::member::{Health, Name, Role};
+use crate::cluster::model::is_same_process;
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::op::Op;
+use crate::evidence::intent::Intent;
+
+/// A recorded step, with its member.
+#[derive(Clone, Copy)]
+pub(crate) struct RemainingStep<'a> {
+    pub action: &'a Action,
+    /// The member when the plan was made. Absent if the plan adds it.
+    pub before: Option<&'a LiveMember>,
+    /// The member now. Absent if it was removed, or not added yet.
+    pub now: Option<&'a LiveMember>,
+    /// Whether the step, which is stored as a restart, reboots the host.
+    pub is_reboot: bool,
+}
+
+/// What the cluster shows of a step.
+#[derive(PartialEq)]
+enum StepState {
+    Done,
+    NotDone,
+    /// Only a later step shows that it is done.
+    Hidden,
+}
+
+impl Intent {
+    /// The steps that are left, in their order. Leadership moves whenever a step needs it, so it is left out.
+    pub(crate) fn remaining<'a>(&'a self, live: &'a Observation) -> Vec<RemainingStep<'a>> {
+        // A restore is recorded only after its first start.
+        let restore = self.steps.iter().position(|step| step.op().replaces_cluster());
+        let steps = self.steps.iter().skip(restore.map_or(0, |index| index + 2));
+
+        let (mut remaining, mut is_later_done) = (Vec::new(), false);
+        for action in steps.rev().filter(|it| !matches!(it.op(), Op::MoveLeader { .. })) {
+            let step = self.with_member(action, live);
+            match self.state_of(step, live) {
+                // A member may have restarted out of turn.
+                StepState::Done => is_later_done |= !action.op().interrupts(),
+                StepState::Hidden if is_later_done => {}
+                StepState::Hidden | StepState::NotDone => remaining.push(step),
+            }
+        }
+        remaining.reverse();
+        remaining
+    }
+
+    /// Whether a member has had its restart, from the apply or by hand. One by hand writes no settings.
+    pub(crate) fn is_restart_done(&self, before: &LiveMember, now: &LiveMember) -> bool {
+        let writes_settings =
+            self.writes_unrecorded_settings || self.with_new_settings.contains(&now.id);
+        let is_new_process = now.health == Health::Healthy && !is_same_process(before, now);
+        self.restarted.done.contains_key(&now.id)
+            || (is_new_process && (!writes_settings || self.has_restarted(now.id)))
+    }
+
+    /// The member that the steps call by this name, as it was when the plan was made.
+    pub(crate) fn old_member(&self, name: &Name) -> Option<&LiveMember> {
+        if let Some(id) = self.new_names.get(name) {
+            return self.base.member(*id);
+        }
+        let mut members = self.base.members.iter();
+        members.find(|old| old.name.as_ref() == Some(name) || old.id.to_string() == **name)
+    }
+
+    fn with_member<'a>(&'a self, action: &'a Action, live: &'a Observation) -> RemainingStep<'a> {
+        for step in self.steps.iter().filter(|step| step.member == action.member) {
+            if let Op::AddLearner { peer_urls } = step.op() {
+                let mut new = live.members.iter().filter(|it| self.base.member(it.id).is_none());
+                let now = new.find(|member| member.peer_urls == *peer_urls);
+                return RemainingStep { action, before: None, now, is_reboot: false };
+            }
+        }
+
+        let before = self.old_member(&action.member);
+        let now = match before {
+            Some(old) => live.member(old.id),
+            // Releases before 0.6 do not record new names.
+            None => live.members.iter().find(|it| it.name.as_ref() == Some(&action.member)),
+        };
+        let is_reboot = before.is_some_and(|old| self.reboots.0.contains_key(&old.id));
+        RemainingStep { action, before, now, is_reboot }
+    }
+
+    fn state_of(&self, step: RemainingStep<'_>, live: &Observation) -> StepState {
+        let RemainingStep { action, before, now, is_reboot } = step;
+        let is_done = match (action.op(), now) {
+            (Op::Disarm { alarm }, _) => !live.disturbances.contains_key(&alarm.into()),
+            (Op::CancelDowngrade, _) => !live.disturbances.contains_key(&Disturbance::Downgrade),
+            (Op::EnableDowngrade { to }, _) => {
+                live.version.is_some_and(|it| !to.is_minor_before(it))
+            }
+            (Op::Backup { .. }, _) if !self.restarted.done.is_empty() => true,
+            (Op::Stop { .. }, Some(now)) if !now.health.may_run() => true,
+            (Op::AddLearner { .. }, now) => now.is_some(),
+            (Op::Remove, now) => now.is_none(),
+            (Op::Promote, Some(now)) => now.role == Role::Voter,
+            (Op::UpdatePeerUrls { peer_urls }, Some(now)) => now.peer_urls == *peer_urls,
+            (Op::Start { .. }, Some(now)) => {
+                matches!(now.health, Health::Healthy | Health::Behind | Health::Leaderless)
+                    && before.is_none_or(|old| !is_same_process(old, now))
+                    && !self.is_on_old_host(step)
+            }
+            (Op::Restart { .. }, Some(now)) if is_reboot => self.reboots.is_done(now.id),
+            (Op::Restart { version, .. }, Some(now)) => {
+                let has_version =
+                    version.zip(now.version).is_none_or(|(wanted, runs)| wanted == runs);
+                let has_name = now.name.as_ref() == Some(&action.member);
+                has_version && has_name && before.is_none_or(|old| self.is_restart_done(old, now))
+            }
+            // An old member that someone has removed needs no more work.
+            (
+                Op::Promote | Op::UpdatePeerUrls { .. } | Op::Start { .. } | Op::Restart { .. },
+                None,
+            ) => before.is_some(),
+            _ => return StepState::Hidden,
+        };
+        if is_done { StepState::Done } else { StepState::NotDone }
+    }
+
+    /// Whether a member that is to move still has the client URLs of its old host.
+    fn is_on_old_host(&self, step: RemainingStep<'_>) -> bool {
+        let mut own = self.steps.iter().filter(|it| it.member == step.action.member);
+        own.any(|it| matches!(it.op(), Op::MoveData { .. }))
+            && step
+                .before
+                .zip(step.now)
+                .is_some_and(|(old, now)| old.client_urls == now.client_urls)
+    }
+}
+
+/// The step with its addresses, because the reader may not have the file that it came from.
+impl fmt::Display for RemainingStep<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let member = self.before.and_then(|old| old.name.as_ref()).unwrap_or(&self.action.member);
+        match self.action.op() {
+            Op::AddLearner { peer_urls } => write!(f, "adding {member} at `{peer_urls}`"),
+            Op::UpdatePeerUrls { peer_urls } => write!(f, "moving {member} to `{peer_urls}`"),
+            Op::MoveData { to, .. } => write!(f, "copying the data of {member} to `{}`", to.host),
+            Op::Start { at } => write!(f, "starting {member} on `{}`", at.host),
+            Op::Restart { .. } if self.is_reboot => write!(f, "rebooting the host of {member}"),
+            Op::Restart { version: Some(to), .. }
+                if self.before.is_some_and(|it| it.version != Some(to)) =>
+            {
+                write!(f, "restarting {member} with etcd {to}")
+            }
+            Op::Restart { .. } if *member != self.action.member => {
+                write!(f, "restarting {member} as {}", self.action.member)
+            }
+            op => f.write_str(&op.on(member).doing()),
+        }
+    }
+}

@@ -1,0 +1,291 @@
+//! How far a restore has come, and the commands that finish it or back out of it.
+
+use super::UnfinishedWork;
+use super::change::names_flag;
+use crate::base::finding::Finding;
+use crate::base::help::{Command, Flag, Hint, Verb};
+use crate::cluster::action::Origin;
+use crate::cluster::member::{ClusterId, Role};
+use crate::evidence::hosts::{DataState, History, Site};
+use crate::evidence::restored_data::UnstartedRestore;
+
+/// How far an unfinished restore has come. One that has only stopped members leaves no trace: they are just stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RestoreStage {
+    /// API servers are stopped, and all data is in place.
+    ApiServersStopped,
+    /// Old data is renamed, and one host may have the restored data.
+    DataRenamed,
+    /// The new cluster has started, or the survivor's data was rewritten in place.
+    Started,
+}
+
+impl UnfinishedWork {
+    /// The stage of the unfinished restore. Returns `None` if there is no sign of one.
+    pub(crate) fn restore_stage(&self) -> Option<RestoreStage> {
+        if self.intent().is_some_and(|it| it.steps.iter().any(|step| step.op().replaces_cluster()))
+        {
+            return Some(RestoreStage::Started);
+        }
+
+        let has_renamed_data = self.renamed().next().is_some();
+        if self.has_new_cluster() {
+            if has_renamed_data && !self.has_grown() && self.intent().is_none() {
+                return Some(RestoreStage::Started);
+            }
+        } else if self.serving().is_none() && (has_renamed_data || self.restored().is_some()) {
+            return Some(RestoreStage::DataRenamed);
+        }
+
+        let is_parked = self.parked().next().is_some() && self.intent().is_none();
+        is_parked.then_some(RestoreStage::ApiServersStopped)
+    }
+
+    pub(super) fn describe_restore(&self) -> Vec<String> {
+        let Some(stage) = self.restore_stage() else { return Vec::new() };
+        let mut lines = Vec::new();
+        if stage != RestoreStage::ApiServersStopped {
+            lines.extend(on_hosts("the old data is renamed and kept on", self.renamed()));
+        }
+        if let Some((site, data)) = self.restored() {
+            lines.push(format!(
+                "`{}` has data restored from {}, and has not started on it",
+                site.host,
+                data.source()
+            ));
+        }
+        lines.extend(on_hosts("the Kubernetes API server is stopped on", self.parked()));
+        if stage != RestoreStage::Started {
+            let unread = self.sites.0.iter().filter(|site| site.facts().is_err());
+            lines.extend(on_hosts("not checked for restored data:", unread));
+        }
+        lines
+    }
+
+    pub(super) fn continue_restore(&self, stage: RestoreStage, finding: &mut Finding) {
+        match (stage, self.serving()) {
+            (RestoreStage::DataRenamed, _) => {
+                finding
+                    .help
+                    .extend(self.plan_again().into_iter().map(|hint| hint.unchecked().into()));
+            }
+            (_, None) => {
+                let start = Hint::new("plan the start of what it has stopped").run(Verb::Recover);
+                finding.help.push(start.unchecked().into());
+            }
+            (_, Some(live)) => {
+                let mut hint = if stage == RestoreStage::Started {
+                    Hint::when("to continue, which loses no more data")
+                } else {
+                    Hint::when("to start what it has stopped")
+                };
+                if let Some(edit) = self.set_cluster_id(hint.clone(), live.cluster_id) {
+                    finding.help.push(edit.into());
+                    hint = Hint::new("apply the file").next();
+                }
+                self.offer(finding, hint.run(self.start_command()));
+            }
+        }
+    }
+
+    /// The hints that bring the old cluster back, or why there are none.
+    pub(super) fn undo_restore(&self, stage: RestoreStage) -> Result<Vec<Hint>, &'static str> {
+        match stage {
+            RestoreStage::ApiServersStopped => Ok(Vec::new()),
+            RestoreStage::DataRenamed => self.rename_all_back(),
+            RestoreStage::Started => {
+                let live = self
+                    .serving()
+                    .ok_or("the restored cluster may already have accepted writes")?;
+                let title = "to back out, which takes a new restore and loses all writes since this one started";
+                let words = format!(
+                    "with `cluster.id` set to `{}`, restore a backup of the old cluster",
+                    live.cluster_id
+                );
+                let restore =
+                    Verb::Recover.with([Flag::Backup("BACKUP".into()), Flag::AllowOutage]);
+                Ok(vec![Hint::alternative(title).say(words).run(restore).unchecked()])
+            }
+        }
+    }
+
+    /// The `recover` that continues a restore whose cluster has not started.
+    fn plan_again(&self) -> Vec<Hint> {
+        let without_data = self.sites.0.iter().filter(|site| !self.has_old_data(site));
+        let lost =
+            names_flag(Flag::Lost, without_data.filter_map(|site| site.entry.clone()).collect());
+        let recover = |backup: Option<&str>| {
+            let backup = backup.map(|path| Flag::Backup(shell_words::quote(path).into_owned()));
+            Verb::Recover.with(backup.into_iter().chain(lost.clone()))
+        };
+
+        let Some((site, data)) = self.restored() else {
+            return vec![
+                Hint::when("to continue from a backup, which loses all later writes")
+                    .run(recover(Some("BACKUP"))),
+                Hint::when("to continue from the newest disk instead").run(recover(None)),
+            ];
+        };
+        let lead = Hint::when(format!("to continue, which loses {}", data.lost_writes()));
+        match data.origin() {
+            Some(Origin::Backup { path, .. }) => {
+                vec![lead.say("plan it again with that backup or a copy").run(recover(Some(path)))]
+            }
+            Some(Origin::Log) => vec![lead.say("plan it again").run(recover(None))],
+            None => {
+                let edit =
+                    site.owner().and_then(|new| self.set_cluster_id(lead.clone(), new.cluster));
+                let start = if edit.is_some() { Hint::default().next() } else { lead };
+                let start = start.say("plan the start of the restored member").run(Verb::Recover);
+                edit.into_iter()
+                    .chain([start, Hint::new("let the others join").run(Verb::Apply).next()])
+                    .collect()
+            }
+        }
+    }
+
+    /// Turns a hint into the edit of `cluster.id`. Returns `None` if the file names no other cluster.
+    fn set_cluster_id(&self, hint: Hint, id: ClusterId) -> Option<Hint> {
+        let named = self.file.as_ref()?.cluster.id?;
+        (named != id)
+            .then(|| hint.say(format!("set `cluster.id` in the file to `{id}`")).edits_file())
+    }
+
+    /// Applies the file, and starts the stopped members and API servers.
+    fn start_command(&self) -> Command {
+        let stopped =
+            names_flag(Flag::Restart, self.down().filter_map(|it| it.name.clone()).collect());
+        Verb::Apply.with(stopped.into_iter().chain(self.parked().next().map(|_| Flag::Refresh)))
+    }
+
+    fn rename_all_back(&self) -> Result<Vec<Hint>, &'static str> {
+        let with_old_data = self.sites.0.iter().filter(|site| self.has_old_data(site)).count();
+        if with_old_data * 2 <= self.sites.0.len() {
+            return Err("the old data was not found on a majority of the hosts");
+        }
+
+        let mut hints: Vec<_> =
+            self.sites.0.iter().filter_map(|site| self.rename_back(site)).collect();
+        hints.extend(self.old_cluster().and_then(|old| self.set_cluster_id(Hint::default(), old)));
+        hints.push(Hint::new("plan the start of the old cluster").run(Verb::Recover).unchecked());
+
+        let mut hints = hints.into_iter();
+        let title = Hint::alternative("to back out, which loses no data");
+        let first = hints.next().map(|hint| Hint { words: hint.words, step: hint.step, ..title });
+        Ok(first.into_iter().chain(hints.map(Hint::next)).collect())
+    }
+
+    /// The command that puts a host's old data back. Restored data gets a name under which no recovery looks.
+    fn rename_back(&self, site: &Site) -> Option<Hint> {
+        let (data, old) = (&site.facts().ok()?.data, self.old_cluster()?);
+        let rename = |from: &str, to: &str| shell_words::join(["sudo", "mv", "-T", from, to]);
+
+        let mut commands = Vec::new();
+        for path in [format!("{}/member", data.path)].iter().chain(&data.wal_dir) {
+            let path = path.trim_end_matches('/');
+            if let (Some(new), Some(_)) = (data.owner, &data.unstarted_restore) {
+                commands.push(rename(path, &format!("{path}-unused-{}", new.cluster)));
+            }
+            if self.renamed().any(|it| it == site) {
+                commands.push(rename(&format!("{path}.{old}"), path));
+            }
+        }
+        if commands.is_empty() {
+            return None;
+        }
+        Some(
+            Hint::new("put the old data back")
+                .run_on_host(commands.join(" && "))
+                .at(format!("`{}`", site.host)),
+        )
+    }
+
+    /// The host with restored data on which etcd has never started.
+    fn restored(&self) -> Option<(&Site, &UnstartedRestore)> {
+        self.sites.0.iter().find_map(|site| Some((site, unstarted_restore(site)?)))
+    }
+
+    fn parked(&self) -> impl Iterator<Item = &Site> {
+        self.sites.0.iter().filter(|site| site.api_server().is_some_and(|it| it.is_stopped))
+    }
+
+    /// The id of the cluster that a restore replaces.
+    fn old_cluster(&self) -> Option<ClusterId> {
+        let marked = self.restored().and_then(|(_, data)| data.marker.as_ref()?.replaces);
+        if let Some(id) = marked.or(self.file.as_ref().and_then(|file| file.cluster.id)) {
+            return Some(id);
+        }
+
+        let facts = self.sites.0.iter().filter_map(|site| site.facts().ok());
+        let names = facts.flat_map(|facts| &facts.data.aside);
+        let mut ids = names.filter_map(|name| name.strip_prefix("member.")?.parse().ok());
+        let first: ClusterId = ids.next()?;
+        ids.all(|id| id == first).then_some(first)
+    }
+
+    /// The hosts on which that cluster's data is renamed, and no member has run since.
+    fn renamed(&self) -> impl Iterator<Item = &Site> {
+        self.sites.0.iter().filter(|site| {
+            let is_empty = site
+                .facts()
+                .is_ok_and(|it| it.data.state == DataState::Empty && it.process.is_none());
+            self.keeps_old_data(site) && (is_empty || unstarted_restore(site).is_some())
+        })
+    }
+
+    /// Whether a host has the old cluster's data under its new name.
+    fn keeps_old_data(&self, site: &Site) -> bool {
+        let (Ok(facts), Some(old)) = (site.facts(), self.old_cluster()) else { return false };
+        facts.data.aside.contains(&format!("member.{old}"))
+    }
+
+    fn has_old_data(&self, site: &Site) -> bool {
+        self.keeps_old_data(site) || self.used().any(|it| it == site)
+    }
+
+    /// The hosts with data in place on which etcd has run.
+    fn used(&self) -> impl Iterator<Item = &Site> {
+        self.sites
+            .0
+            .iter()
+            .filter(|site| site.data().is_some() && unstarted_restore(site).is_none())
+    }
+
+    /// Whether a recovered cluster has run.
+    fn has_new_cluster(&self) -> bool {
+        let Some(old) = self.old_cluster() else { return false };
+        let is_new = |site: &Site| {
+            // A recovery in place keeps the id. Its survivor has dropped the others, which then join with new data.
+            let is_survivor =
+                site.history().is_some_and(|it| voters(it) == 1 && !it.removed.is_empty());
+            site.owner().is_some_and(|it| it.cluster != old)
+                || is_survivor
+                || self.keeps_old_data(site)
+        };
+        let is_alone = self.serving().is_some_and(|live| live.voters().count() == 1);
+        self.used().any(is_new) || is_alone || self.live.iter().any(|live| live.cluster_id != old)
+    }
+
+    /// Whether the recovered cluster has a second voter.
+    fn has_grown(&self) -> bool {
+        match self.serving() {
+            Some(live) => live.voters().count() > 1,
+            None => self.used().filter_map(Site::history).any(|history| voters(history) > 1),
+        }
+    }
+}
+
+fn unstarted_restore(site: &Site) -> Option<&UnstartedRestore> {
+    let facts = site.facts().ok().filter(|facts| facts.process.is_none())?;
+    facts.data.unstarted_restore.as_ref()
+}
+
+fn voters(history: &History) -> usize {
+    history.members.iter().filter(|member| member.role == Role::Voter).count()
+}
+
+/// A line that ends with these hosts, unless there are none.
+fn on_hosts<'s>(lead: &str, sites: impl Iterator<Item = &'s Site>) -> Option<String> {
+    let hosts: Vec<_> = sites.map(|site| format!("`{}`", site.host)).collect();
+    (!hosts.is_empty()).then(|| format!("{lead} {}", hosts.join(", ")))
+}

@@ -1,0 +1,94 @@
+//! Everyone sees the same unfinished work, and a colleague finishes it with the command that `status --hosts` prints.
+
+use etcdplan::finding::{Finding, Severity};
+use etcdplan::internal::{Etcd as _, LocalRun, Task, UnfinishedApply, UnfinishedWork, look};
+
+use crate::laws::Law;
+use crate::operator::Life;
+use crate::scene::Scene;
+use crate::story::{Command, Flags};
+use crate::world::SECOND;
+
+impl Life {
+    /// From now on, the operator has none of the first one's journals, records and saved plans.
+    pub(super) fn change_machines(&mut self) {
+        (self.world.deferred, self.journals) = Default::default();
+        (self.unfinished, self.review) = (None, None);
+        self.saved.clear();
+    }
+
+    pub(super) fn hand_over(&mut self) {
+        // The lock of a killed run expires.
+        self.world.pass(20 * SECOND);
+        if self.world.newest().is_some_and(|replica| replica.has_alarm) {
+            return;
+        }
+
+        let own = self.unfinished_apply();
+        self.change_machines();
+        let shared = self.unfinished_apply();
+        let is_same = own.as_ref().map(|it| &it.help) == shared.as_ref().map(|it| &it.help);
+        self.judge.require(is_same, Law::SameForEveryone, "two operators get different remedies");
+
+        let Some(command) = shared.as_ref().and_then(continuing_command) else { return };
+        self.tell(|| format!("=> {command}"));
+        self.run(&command, None);
+        let has_succeeded = self.has_succeeded();
+        self.judge.require(has_succeeded, Law::SameForEveryone, "the advised command fails");
+
+        // A recovery may only have brought the quorum back.
+        if matches!(command, Command::Apply(_)) {
+            let is_finished = self.unfinished_apply().is_none();
+            self.judge.require(
+                is_finished,
+                Law::SameForEveryone,
+                "the advised command leaves work",
+            );
+        }
+    }
+
+    /// What `status --hosts` reports as unfinished.
+    pub fn unfinished_apply(&mut self) -> Option<Finding> {
+        let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
+        let topology = self.topology_with(self.cluster_id);
+        let cluster = self.client(&topology, &scene);
+        let work = scene.play(Box::pin(async {
+            let live = look(&cluster).await.ok();
+            let mut work = UnfinishedWork {
+                sites: scene.with(|state| state.world.facts_of_all(&topology, live.as_ref())),
+                file: Some((*topology).clone()),
+                request: self.request(Task::default(), &Flags::default()),
+                live,
+                ..UnfinishedWork::default()
+            };
+            work.evidence.databases = cluster.databases();
+            work.with_keys(&cluster).await
+        }))?;
+
+        let local_run = self.journals.last_action.as_ref().map(|action| LocalRun {
+            is_running: false,
+            by: cluster.holder(),
+            summary: vec![action.into()],
+        });
+        let mut findings = Vec::new();
+        UnfinishedApply { work, local_run }.report_in(&mut findings, Severity::Warning);
+        self.tell(|| findings.iter().map(ToString::to_string).collect());
+        findings.pop()
+    }
+}
+
+/// The first command of a remedy, unless it needs a different file or a backup that the operator must choose.
+fn continuing_command(finding: &Finding) -> Option<Command> {
+    let help = finding.help.iter().find(|help| !help.as_str().contains("BACKUP"))?.as_str();
+    let command = help.split_once("`etcdplan ")?.1.split_once('`')?.0;
+    let words =
+        command.split(' ').filter(|word| !["-f", "FILE"].contains(word) && !word.contains(".db"));
+    let words: Vec<_> = words.collect();
+    let flags = words[1..].join(" ").parse().unwrap();
+    match words[0] {
+        _ if help.starts_with("or, ") => None,
+        "apply" => Some(Command::Apply(flags)),
+        "recover" => Some(Command::Recover(flags)),
+        _ => None,
+    }
+}
