@@ -99,3 +99,43 @@ impl Document {
         rest.find(|step| step.op().starts())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::member::{ClusterId, MemberId};
+    use crate::evidence::hosts::{HostFacts, Owner, RunningEtcd, Sites};
+    use crate::plan::make::make;
+    use crate::plan::request::Request;
+
+    #[test]
+    fn no_api_server_starts_while_a_host_serves_a_different_cluster() {
+        let live: Observation = "voters=(m1* m2 m3)".parse().unwrap();
+        let plan = make(&"m1 m2 m3".parse().unwrap(), &live.clone().into(), &Request::default());
+        let site = |name: &str, facts| Site {
+            host: name.into(),
+            entry: Some(name.into()),
+            member_id: None,
+            seen: Ok(facts).into(),
+        };
+
+        let starts = |cluster, runs: bool| {
+            let [mut parked, mut other]: [HostFacts; 2] = Default::default();
+            parked.api_server = Some(ApiServer { is_stopped: true, ..ApiServer::default() });
+            other.data.owner = Some(Owner { member: MemberId(3), cluster });
+            other.process = runs.then_some(RunningEtcd {
+                pid: 1,
+                settings: None,
+                is_supervised: true,
+                has_deleted_database: false,
+            });
+
+            let (mut draft, mut seen) = (Draft::of(plan.clone()), Recording::from(live.clone()));
+            seen.evidence.hosts = Some(Sites(vec![site("m1", parked), site("m3", other)]));
+            require_starts(&mut draft, &seen);
+            draft.requires.start_api_servers.contains_key("m1")
+        };
+        assert!(starts(live.cluster_id, true) && starts(ClusterId(0xbad), false));
+        assert!(!starts(ClusterId(0xbad), true));
+    }
+}

@@ -14,7 +14,6 @@ mod restore;
 use crate::base::finding::Finding;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
-use crate::cluster::op::Op;
 use crate::evidence::hosts::Sites;
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Evidence;
@@ -66,9 +65,11 @@ impl UnfinishedWork {
 
     /// The member that is down in the middle of a move. A start by hand might use the wrong host.
     pub(crate) fn moving_member(&self) -> Option<&LiveMember> {
-        let remaining = self.remaining();
-        let is_move = |step: &&RemainingStep<'_>| matches!(step.action.op(), Op::MoveData { .. });
-        let mut moved = remaining.iter().filter(is_move).filter_map(|step| step.now);
+        let (intent, remaining) = (self.intent()?, self.remaining());
+        let mut moved = remaining
+            .iter()
+            .filter(|step| intent.moves(&step.action.member))
+            .filter_map(|step| step.now);
         moved.find(|member| is_down(member) && self.was_working_on(member))
     }
 

@@ -158,11 +158,16 @@ fn an_unfinished_apply_is_continued_by_pasting_its_help() {
         etcdplan sandbox up
         etcdplan apply -f sandbox/topology.yaml --restart all --until 1 --yes
         cd sandbox
-        etcdplan plan -f topology.yaml | grep -F -- '--restart all`'
-        command=$(etcdplan status -f topology.yaml | grep -o 'cd .* --restart all`$' | tr -d '`')
+        etcdplan plan -f topology.yaml | grep -F 'etcdplan status -f topology.yaml'
+        printf '\n' | script -qec 'etcdplan apply -f topology.yaml' /dev/null
+        command=$(etcdplan status -f topology.yaml | grep -oP 'to continue: .\K[^`]+')
         printf 'y\nno\n' | script -qec "$command" /dev/null || echo "exit code $?"
         printf 'sandbox\n' | script -qec "$command" /dev/null
         etcdplan show
+
+        etcdplan apply -f topology.yaml --restart all --until 1 --yes
+        printf 'abandon\n' | script -qec 'etcdplan apply -f topology.yaml' /dev/null
+        etcdplan plan -f topology.yaml --detailed-exitcode
     "#;
     let output = run(&Program::all()[0], &[script]);
     for said in

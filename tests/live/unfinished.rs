@@ -1,8 +1,9 @@
 //! What the read-only commands say about an unfinished apply. Each test follows the printed commands.
 
-use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use support::Program;
 
@@ -16,6 +17,27 @@ fn told(desk: &Desk, line: &str, code: i32) -> String {
     let output = desk.run(line, code);
     println!("$ {line}\n{output}");
     output.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// What a colleague without any journal is told. The first operator must get the same hints and exit code.
+fn told_to_both(desk: &Desk, line: &str, code: i32) -> String {
+    let own = told(desk, line, code);
+    let [state, kept] = [".local", "kept"].map(|name| desk.folder.path().join(name));
+    fs::rename(&state, &kept).unwrap();
+    let shared = told(desk, line, code);
+    let _ = fs::remove_dir_all(&state);
+    fs::rename(&kept, &state).unwrap();
+
+    let hints = |told: &str| -> Vec<String> {
+        told.split("help: ").skip(1).map(|hint| hint.split('`').take(2).collect()).collect()
+    };
+    assert_eq!(hints(&own), hints(&shared));
+    shared
+}
+
+/// The text between these words and the next backtick.
+fn after<'t>(told: &'t str, words: &str) -> &'t str {
+    told.split_once(words).unwrap().1.split_once('`').unwrap().0
 }
 
 /// Runs the first hint that begins with these words, and the steps that follow it.
@@ -60,38 +82,56 @@ fn assert_is_settled(desk: &Desk, file: &str) {
 fn a_restore_is_backed_out_of_until_its_cluster_starts() {
     for program in Program::all() {
         let desk = &Desk::with_sandbox(&program);
-        for (step, code) in [(1, 3), (2, 3), (4, 1), (7, 1)] {
+        for (step, code) in [(1, 3), (3, 1)] {
             restore_until(desk, step);
-            let doctor = told(desk, &format!("doctor {FILE} --hosts --window 1s"), code);
+            let status = told_to_both(desk, &format!("status {FILE} --hosts"), code);
             assert!(
-                doctor.contains("loses all writes after the backup") && !doctor.contains("W0305")
+                !status.contains("W0420") && (step == 1 || status.contains("running elsewhere"))
             );
-            if step == 7 {
-                for (verb, code) in [("status", 1), ("plan", 1), ("recover", 0)] {
-                    let told = told(desk, &format!("{verb} {FILE}"), code);
-                    assert!(
-                        told.contains("`etcdplan apply restore.json`")
-                            && !told.contains("lost for good")
-                            && !told.contains("lost permanently")
-                    );
-                }
-                fs::remove_dir_all(desk.folder.path().join(".local")).unwrap();
-            }
-            follow(desk, &told(desk, &format!("status {FILE} --hosts"), code), "or, to back out");
+            follow(desk, &status, "start ");
+            assert!(told(desk, "apply restore.json --yes", 4).contains("has run again"));
             assert_is_settled(desk, FILE);
         }
+        for step in [4, 7] {
+            restore_until(desk, step);
+            let doctor = told(desk, &format!("doctor {FILE} --hosts --window 1s"), 1);
+            assert!(doctor.contains("a restore has not finished") && doctor.contains("W0305"));
+            follow(
+                desk,
+                &told_to_both(desk, &format!("status {FILE} --hosts"), 1),
+                "or, to back out",
+            );
+            assert_is_settled(desk, FILE);
+        }
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn a_colleague_finishes_a_restore() {
+    for program in Program::all() {
+        let desk = &Desk::with_sandbox(&program);
         let status: serde_json::Value =
             serde_json::from_str(&desk.run(&format!("status {FILE} --format json"), 0)).unwrap();
         desk.edit("topology.yaml", "topology.yaml", |file| {
             file["cluster"]["id"] = status["clusterID"].as_str().unwrap().into();
         });
-        restore_until(desk, 9);
+        restore_until(desk, 7);
         fs::remove_file(desk.folder.path().join("restore.json")).unwrap();
-        for verb in ["doctor --hosts --window 1s", "plan", "recover"] {
-            assert!(told(desk, &format!("{verb} {FILE}"), 3).contains("takes a new restore"));
-        }
-        follow(desk, &told(desk, &format!("status {FILE} --hosts"), 3), "to continue");
-        assert!(!told(desk, &format!("status {FILE}"), 3).contains("W0420"));
+        let status = told_to_both(desk, &format!("status {FILE} --hosts"), 1);
+        let recover = after(&status, "that backup or a copy: `etcdplan ");
+        told(desk, &format!("{recover} -o again.json"), 0);
+        told(desk, "apply again.json --yes --until 3", 0);
+
+        assert!(
+            told(desk, &format!("doctor {FILE} --window 1s"), 3).contains("takes a new restore")
+        );
+        let status = told_to_both(desk, &format!("status {FILE} --hosts"), 3);
+        desk.edit("topology.yaml", "topology.yaml", |file| {
+            file["cluster"]["id"] = after(&status, "in the file to `").into();
+        });
+        follow(desk, &status, "then apply");
+        assert_is_settled(desk, FILE);
     }
 }
 
@@ -104,7 +144,7 @@ fn a_running_apply_is_told_from_a_killed_one() {
         let next = "-f sandbox/next.yaml";
         desk.run(&format!("apply {next} --yes --until 1"), 0);
         let stopped = told(desk, &format!("status {next} --hosts"), 3);
-        assert!(stopped.contains("on purpose") && !stopped.contains("W0305"));
+        assert!(stopped.contains("on purpose") && stopped.contains("W0305"));
         desk.edit("topology.yaml", "next.yaml", |_| {});
         follow(desk, &stopped, "or, to back out");
         assert_is_settled(desk, next);
@@ -128,7 +168,12 @@ fn a_running_apply_is_told_from_a_killed_one() {
         );
         let killed = status();
         assert!(killed.contains("was killed"), "{killed}");
-        follow(desk, &killed, "to continue");
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while status().contains("wait until the lock is free") {
+            assert!(Instant::now() < deadline, "the lock does not expire");
+            thread::sleep(Duration::from_secs(1));
+        }
+        follow(desk, &status(), "to continue");
         assert_is_settled(desk, FILE);
     }
 }
@@ -145,12 +190,21 @@ fn an_unrelated_outage_comes_before_a_move() {
             entry["clientURLs"][0] = desk.client_url(5).into();
             entry["data"] = "copy".into();
         });
-        let plan = told(desk, &format!("plan {next}"), 0);
-        let stop = plan.split_once(" stop infra2").unwrap().0.rsplit(' ').next().unwrap();
-        desk.run(&format!("apply {next} --yes --until {stop}"), 0);
+        let stop_for_move = || {
+            let plan = told(desk, &format!("plan {next}"), 0);
+            let stop = plan.split_once(" stop infra2").unwrap().0.rsplit(' ').next().unwrap();
+            desk.run(&format!("apply {next} --yes --until {stop}"), 0);
+        };
+        stop_for_move();
+        let with_old_file = told_to_both(desk, &format!("status {FILE}"), 3);
+        assert!(with_old_file.contains(&format!("infra2 to `{}`", desk.address(5))));
+        follow(desk, &with_old_file, "or, to back out");
+        assert_is_settled(desk, FILE);
+
+        stop_for_move();
         signal("-KILL", &pids(desk.folder.path()));
         let outage = told(desk, &format!("status {next} --hosts"), 1);
-        assert!(outage.find("W0305").unwrap() < outage.find("W0420").unwrap());
+        assert!(outage.contains("W0305"));
         assert!(!outage.contains("to continue") && !outage.contains("--replace"));
         desk.run(&format!("apply {next} --yes --restart all"), 0);
         follow(desk, &told(desk, &format!("status {next} --hosts"), 3), "to continue");
@@ -160,7 +214,7 @@ fn an_unrelated_outage_comes_before_a_move() {
 
 #[test]
 #[ignore = "long"]
-fn a_failed_restart_of_the_only_voter_is_named() {
+fn a_failed_restart_of_the_only_voter_is_diagnosed() {
     for program in Program::all() {
         let desk = &Desk::new(&program);
         desk.start_sandbox(1);
@@ -168,11 +222,10 @@ fn a_failed_restart_of_the_only_voter_is_named() {
             file["host"]["env"]["ETCD_LOG_OUTPUTS"] = "/nonexistent/etcd.log".into();
         });
         told(desk, "apply -f sandbox/next.yaml --restart all --allow-outage --yes", 5);
-        let again = told(desk, "apply -f sandbox/next.yaml --allow-outage --yes", 1);
-        assert!(again.find("W0420").unwrap() < again.find("E0402").unwrap());
-        let status = told(desk, "status -f sandbox/next.yaml --hosts", 1);
+        let status = told_to_both(desk, "status -f sandbox/next.yaml --hosts", 1);
+        assert!(status.contains("/nonexistent/etcd.log"));
         desk.edit("topology.yaml", "next.yaml", |_| {});
-        follow(desk, &status, "or, to back out");
+        follow(desk, &told(desk, "apply -f sandbox/next.yaml --yes", 1), "start the stopped");
         assert_is_settled(desk, FILE);
     }
 }
@@ -195,4 +248,25 @@ fn a_restore_that_was_backed_out_of_elsewhere_does_not_come_back() {
     signal("-KILL", &pids(desk.folder.path()));
     let outage = told(desk, &format!("status {FILE} --hosts"), 1);
     assert!(outage.contains("--restart") && !outage.contains("W0420"), "{outage}");
+
+    let refused = told(desk, "apply restore.json --yes", 4);
+    assert!(refused.contains("has run again") && refused.contains("revisions or more"));
+}
+
+#[test]
+#[ignore = "long"]
+fn a_backup_of_a_deleted_database_ends() {
+    for program in Program::all() {
+        let desk = &Desk::new(&program);
+        desk.start_sandbox(1);
+        let pid = &pids(desk.folder.path())[0];
+        fs::remove_file(format!("/proc/{pid}/cwd/data/member/snap/db")).unwrap();
+
+        // Newer versions of bbolt fall back on the file that they have open.
+        let output = desk.command(&format!("backup {FILE} backups")).output().unwrap();
+        assert!(
+            output.status.success() || String::from_utf8_lossy(&output.stderr).contains("E0473"),
+            "{output:?}"
+        );
+    }
 }

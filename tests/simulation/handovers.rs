@@ -6,7 +6,7 @@ use crate::operator::Life;
 use crate::story::Story;
 use crate::{seeds_from_environment, simulate};
 
-const CLUSTER: &str = "cluster m1 m2 m3 version=3.6 driver=process";
+const CLUSTER: &str = "cluster m1 m2 m3 version=3.6 quota=none driver=process";
 const RESTORE: &str = "backup\nrecover --backup --allow-outage";
 
 /// What `status --hosts` reports as unfinished after these lines.

@@ -9,6 +9,7 @@ use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{Disturbance, LiveMember};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Disk, DiskState, Flaw};
+use crate::evidence::remains::HalfDoneRestore;
 use crate::plan::recovery::restart;
 use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
@@ -196,12 +197,22 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
         return Vec::new();
     }
+    let restored = roster.remains.half_done_restore.as_ref().map(
+        |HalfDoneRestore { member, data, .. }| {
+            format!(
+                "an unfinished restore has given `{member}` the data of {}; starting it loses {}",
+                data.source(),
+                data.lost_writes()
+            )
+        },
+    );
     let new_id = only.map(|id| Hint::new_cluster_id(id).into());
     Finding {
         help: new_id.into_iter().collect(),
         ..Finding::refusal(code::MIXED_DATA, "the data comes from more than one cluster")
     }
     .details(found.iter().map(|(id, what)| format!("cluster {id}: {what}")))
+    .details(restored)
     .help("move data that does not belong here to another place, or correct the file")
     .into()
 }

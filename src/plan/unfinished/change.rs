@@ -60,7 +60,10 @@ impl UnfinishedWork {
         }
         let is_move = |action: &&Action| matches!(action.op(), Op::MoveData { .. });
         let moves_left = self.remaining().iter().map(|step| step.action).filter(is_move).count();
-        if moves_left < intent.steps.iter().filter(is_move).count() {
+        let old_host =
+            self.moving_member().and_then(|member| self.sites.facts_of_member(member.id));
+        let is_data_gone = old_host.is_some_and(|facts| facts.data.owner.is_none());
+        if is_data_gone || moves_left < intent.steps.iter().filter(is_move).count() {
             return Err(DATA_MAY_HAVE_MOVED);
         }
 
@@ -190,14 +193,12 @@ impl UnfinishedWork {
 
     /// The old members that the previous file would not restart by itself.
     fn restarts_to_undo(&self, intent: &Intent, live: &Observation) -> BTreeSet<Name> {
-        let moving = self.moving_member().map(|member| member.id);
         let needs_restart = |old: &&LiveMember| {
             let Some(now) = live.member(old.id) else { return false };
             let was_started = intent.has_restarted(old.id)
                 || self.evidence.unfinished_starts.contains_key(&old.id);
             let is_left_down = is_down(now) && self.was_working_on(now);
-            Some(old.id) != moving
-                && (is_left_down || (was_started && intent.with_new_settings.is_empty()))
+            is_left_down || (was_started && intent.with_new_settings.is_empty())
         };
         intent
             .base

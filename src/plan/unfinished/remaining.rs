@@ -61,12 +61,17 @@ impl Intent {
     }
 
     /// The member that the steps call by this name, as it was when the plan was made.
-    pub(crate) fn old_member(&self, name: &Name) -> Option<&LiveMember> {
+    fn old_member(&self, name: &Name) -> Option<&LiveMember> {
         if let Some(id) = self.new_names.get(name) {
             return self.base.member(*id);
         }
         let mut members = self.base.members.iter();
         members.find(|old| old.name.as_ref() == Some(name) || old.id.to_string() == **name)
+    }
+
+    /// Whether a step copies this member's data to another host.
+    pub(super) fn moves(&self, member: &Name) -> bool {
+        self.steps.iter().any(|it| it.member == *member && matches!(it.op(), Op::MoveData { .. }))
     }
 
     fn with_member<'a>(&'a self, action: &'a Action, live: &'a Observation) -> RemainingStep<'a> {
@@ -126,8 +131,7 @@ impl Intent {
 
     /// Whether a member that is to move still has the client URLs of its old host.
     fn is_on_old_host(&self, step: RemainingStep<'_>) -> bool {
-        let mut own = self.steps.iter().filter(|it| it.member == step.action.member);
-        own.any(|it| matches!(it.op(), Op::MoveData { .. }))
+        self.moves(&step.action.member)
             && step
                 .before
                 .zip(step.now)
@@ -152,6 +156,14 @@ impl fmt::Display for RemainingStep<'_> {
             }
             Op::Restart { .. } if *member != self.action.member => {
                 write!(f, "restarting {member} as {}", self.action.member)
+            }
+            Op::Restart { .. }
+                if self
+                    .before
+                    .zip(self.now)
+                    .is_some_and(|(old, now)| !is_same_process(old, now)) =>
+            {
+                write!(f, "restarting {member} with the file's settings")
             }
             op => f.write_str(&op.on(member).doing()),
         }

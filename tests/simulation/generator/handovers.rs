@@ -36,13 +36,20 @@ const BY_HAND: [&str; 8] = [
     "member-remove 4",
 ];
 
+const SITES: [&str; 4] = [
+    "driver=process",
+    "driver=process policy=syncSettings",
+    "driver=exec",
+    "driver=exec policy=refresh",
+];
+
 pub(super) fn story(rng: &mut Rng) -> Story {
-    let site = pick(
-        rng,
-        &["driver=exec", "driver=process policy=syncSettings", "driver=exec policy=refresh"],
-    );
+    let (change, by_hand) = (pick(rng, &CHANGES), pick(rng, &BY_HAND));
+    // The simulated hosts do not stream data, and an `exec` program does not rename the data of a removed member.
+    let needs_process = change.contains("copy") || by_hand.contains("remove");
+    let site = pick(rng, if needs_process { &SITES[..2] } else { &SITES });
     let mut story: Story =
-        format!("cluster m1 m2 m3 version=3.6 {site}\n{}", pick(rng, &CHANGES)).parse().unwrap();
+        format!("cluster m1 m2 m3 version=3.6 {site}\n{change}").parse().unwrap();
 
     let Some(Line::Run(Command::Apply(flags) | Command::Recover(flags), accident)) =
         story.lines.last_mut()
@@ -56,7 +63,7 @@ pub(super) fn story(rng: &mut Rng) -> Story {
         *accident = Some(mishap(rng));
     }
 
-    story.lines.extend(pick(rng, &BY_HAND).lines().map(|line| line.parse::<Line>().unwrap()));
+    story.lines.extend(by_hand.lines().map(|line| line.parse::<Line>().unwrap()));
     story.lines.push(Line::Handover);
     story
 }
