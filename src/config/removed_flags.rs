@@ -237,5 +237,5 @@ fn pairs(value: &str) -> impl Iterator<Item = (&str, &str)> {
 }
 
 fn lists(flags: &str, flag: &str) -> bool {
-    flags.split(' ').any(|name| name == flag)
+    flags.contains(flag) && flags.split(' ').any(|name| name == flag)
 }
