@@ -270,3 +270,22 @@ fn a_backup_of_a_deleted_database_ends() {
         );
     }
 }
+
+#[test]
+#[ignore = "long"]
+fn backing_out_of_a_second_restore_brings_the_later_cluster_back() {
+    let desk = &Desk::with_sandbox(&Program::all().pop().unwrap());
+    let cluster_id = || {
+        let status: serde_json::Value =
+            serde_json::from_str(&desk.run(&format!("status {FILE} --format json"), 0)).unwrap();
+        status["clusterID"].as_str().unwrap().to_owned()
+    };
+    desk.edit("topology.yaml", "stale.yaml", |file| file["cluster"]["id"] = cluster_id().into());
+    restore_until(desk, 14);
+    let later = format!("member.{}", cluster_id());
+
+    restore_until(desk, 6);
+    for file in [FILE, "-f sandbox/stale.yaml"] {
+        assert_eq!(told(desk, &format!("status {file} --hosts"), 1).matches(&later).count(), 3);
+    }
+}

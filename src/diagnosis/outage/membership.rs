@@ -53,7 +53,17 @@ impl Outage<'_> {
         let anchor = self.anchor.filter(|anchor| *anchor != place.site);
         let pick = |added, other| if place.is_unstarted() { added } else { other };
         let other_cluster = pick(Cause::OwnCluster, Cause::OtherCluster);
-        let (cause, whose) = if cluster != ours {
+        let (cause, whose) = if let (Some(restored), true) =
+            (&facts.data.unstarted_restore, cluster != ours)
+        {
+            (
+                other_cluster,
+                format!(
+                    "an unfinished restore from {}, and has never served it",
+                    restored.source()
+                ),
+            )
+        } else if cluster != ours {
             (other_cluster, format!("cluster {cluster}, and its peers have {ours}"))
         } else if anchor.is_some_and(|anchor| place.site.is_of_other_cluster_than(anchor)) {
             (other_cluster, "a second cluster with the same id, which began on empty disks".into())

@@ -183,11 +183,26 @@ pub(crate) struct DataDirectory {
     /// The folders in this directory that hold renamed data, such as `member.ID`.
     #[serde(skip_serializing_if = "is_default")]
     pub aside: Vec<String>,
+    /// The cluster whose data a recovery renamed last.
+    #[serde(skip_serializing_if = "is_default")]
+    pub last_renamed: Option<ClusterId>,
     #[serde(skip_serializing_if = "is_default")]
     pub history: Option<History>,
     /// Present if the data was restored, and etcd has never started on it.
     #[serde(skip_serializing_if = "is_default")]
     pub unstarted_restore: Option<UnstartedRestore>,
+}
+
+impl DataDirectory {
+    /// The cluster of the newest folder that a recovery has renamed, from the names and the times of their WALs.
+    pub(crate) fn newest_renamed<'n, T: Ord>(
+        folders: impl Iterator<Item = (T, &'n str)>,
+    ) -> Option<ClusterId> {
+        let clusters = folders.filter_map(|(time, name)| {
+            Some((time, name.strip_prefix("member.")?.parse::<ClusterId>().ok()?))
+        });
+        clusters.max().map(|(_, cluster)| cluster)
+    }
 }
 
 /// It is stored as a pair, which the released `Log` has too.

@@ -95,8 +95,18 @@ fn read_headers(path: &str) -> DataDirectory {
     };
     let names = fs::read_dir(path).into_iter().flatten().flatten();
     let names = names.filter_map(|entry| entry.file_name().into_string().ok());
-    let aside = names.filter(|name| name.starts_with("member.")).collect();
-    let data = DataDirectory { path: path.into(), real_path: path.into(), aside, ..<_>::default() };
+    let aside: Vec<_> = names.filter(|name| name.starts_with("member.")).collect();
+    let renamed_at =
+        |name| Path::new(path).join(name).join("wal").metadata().and_then(|it| it.modified()).ok();
+    let last_renamed =
+        DataDirectory::newest_renamed(aside.iter().map(|name| (renamed_at(name), name.as_str())));
+    let data = DataDirectory {
+        path: path.into(),
+        real_path: path.into(),
+        aside,
+        last_renamed,
+        ..<_>::default()
+    };
     match head() {
         Ok(head) => {
             let data =

@@ -159,6 +159,7 @@ impl UnfinishedWork {
     }
 
     fn rename_all_back(&self) -> Result<Vec<Hint>, &'static str> {
+        let old = self.old_cluster().ok_or("the old data was not found")?;
         let with_old_data = self.sites.0.iter().filter(|site| self.has_old_data(site)).count();
         if with_old_data * 2 <= self.sites.0.len() {
             return Err("the old data was not found on a majority of the hosts");
@@ -166,11 +167,12 @@ impl UnfinishedWork {
 
         let mut hints: Vec<_> =
             self.sites.0.iter().filter_map(|site| self.rename_back(site)).collect();
-        hints.extend(self.old_cluster().and_then(|old| self.set_cluster_id(Hint::default(), old)));
+        hints.extend(self.set_cluster_id(Hint::default(), old));
         hints.push(Hint::new("plan the start of the old cluster").run(Verb::Recover).unchecked());
 
         let mut hints = hints.into_iter();
-        let title = Hint::alternative("to back out, which loses no data");
+        let title =
+            Hint::alternative(format!("to back out, which brings cluster {old} back as it was"));
         let first = hints.next().map(|hint| Hint { words: hint.words, step: hint.step, ..title });
         Ok(first.into_iter().chain(hints.map(Hint::next)).collect())
     }
@@ -209,34 +211,43 @@ impl UnfinishedWork {
         self.sites.0.iter().filter(|site| site.api_server().is_some_and(|it| it.is_stopped))
     }
 
-    /// The id of the cluster that a restore replaces.
+    /// The id of the cluster that a restore replaces. Returns `None` if the hosts disagree.
     fn old_cluster(&self) -> Option<ClusterId> {
-        let marked = self.restored().and_then(|(_, data)| data.marker.as_ref()?.replaces);
-        if let Some(id) = marked.or(self.file.as_ref().and_then(|file| file.cluster.id)) {
+        if let Some(id) = self.restored().and_then(|(_, data)| data.marker.as_ref()?.replaces) {
             return Some(id);
         }
 
-        let facts = self.sites.0.iter().filter_map(|site| site.facts().ok());
-        let names = facts.flat_map(|facts| &facts.data.aside);
-        let mut ids = names.filter_map(|name| name.strip_prefix("member.")?.parse().ok());
-        let first: ClusterId = ids.next()?;
+        // If the file's cluster was never renamed, all renamed data is left over from earlier restores.
+        if let Some(id) = self.file.as_ref().and_then(|file| file.cluster.id)
+            && !self.emptied().any(|site| has_renamed(site, id))
+        {
+            return Some(id);
+        }
+
+        // The file may still name the cluster from before the last finished restore.
+        let mut ids = self.emptied().filter_map(|site| site.facts().ok()?.data.last_renamed);
+        let first = ids.next()?;
         ids.all(|id| id == first).then_some(first)
     }
 
-    /// The hosts on which that cluster's data is renamed, and no member has run since.
-    fn renamed(&self) -> impl Iterator<Item = &Site> {
+    /// The hosts that have no data in place, or only restored data on which etcd has never started.
+    fn emptied(&self) -> impl Iterator<Item = &Site> {
         self.sites.0.iter().filter(|site| {
             let is_empty = site
                 .facts()
                 .is_ok_and(|it| it.data.state == DataState::Empty && it.process.is_none());
-            self.keeps_old_data(site) && (is_empty || unstarted_restore(site).is_some())
+            is_empty || unstarted_restore(site).is_some()
         })
+    }
+
+    /// The hosts on which the old cluster's data is renamed, and no member has run since.
+    fn renamed(&self) -> impl Iterator<Item = &Site> {
+        self.emptied().filter(|site| self.keeps_old_data(site))
     }
 
     /// Whether a host has the old cluster's data under its new name.
     fn keeps_old_data(&self, site: &Site) -> bool {
-        let (Ok(facts), Some(old)) = (site.facts(), self.old_cluster()) else { return false };
-        facts.data.aside.contains(&format!("member.{old}"))
+        self.old_cluster().is_some_and(|old| has_renamed(site, old))
     }
 
     fn has_old_data(&self, site: &Site) -> bool {
@@ -273,6 +284,10 @@ impl UnfinishedWork {
             None => self.used().filter_map(Site::history).any(|history| voters(history) > 1),
         }
     }
+}
+
+fn has_renamed(site: &Site, cluster: ClusterId) -> bool {
+    site.facts().is_ok_and(|facts| facts.data.aside.contains(&format!("member.{cluster}")))
 }
 
 fn unstarted_restore(site: &Site) -> Option<&UnstartedRestore> {

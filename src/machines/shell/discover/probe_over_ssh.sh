@@ -136,7 +136,10 @@ directory() (
   fi
   for old in "$1"/member.*/snap; do
     old=${old%/snap}
-    [ ! -e "$old" ] || printf 'aside %s\n' "${old##*/}"
+    [ -e "$old" ] || continue
+    old_wal=$old/wal
+    [ -e "$old_wal" ] || old_wal=${2%/}.${old##*.}
+    printf 'aside %s\nrenamed %s %s\n' "${old##*/}" "$(stat -L -c %Y "$old_wal" 2>/dev/null || true)" "${old##*/}"
   done
 )
 

@@ -164,6 +164,8 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
     let digits = answer.get("log").unwrap_or_default().as_bytes().chunks(2);
     let log: Vec<_> =
         digits.filter_map(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok()).collect();
+    let renamed = answer.all("renamed").filter_map(|line| line.split_once(' '));
+    let renamed = renamed.map(|(time, name)| (time.parse::<u64>().ok(), name));
     let usual_wal = format!("{}/member/wal", path.trim_end_matches('/'));
     let data = DataDirectory {
         path: path.to_owned(),
@@ -179,6 +181,7 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
             Some("without-database") => DataState::WithoutDatabase,
             _ => DataState::Unreadable,
         },
+        last_renamed: DataDirectory::newest_renamed(renamed),
         aside: answer.all("aside").map(str::to_owned).collect(),
         ..DataDirectory::default()
     };

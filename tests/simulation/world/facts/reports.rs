@@ -80,6 +80,7 @@ impl World {
         }
         facts["data"]["aside"] =
             host.aside.iter().map(|old| format!("member.{}", old.replica.cluster)).collect();
+        facts["data"]["lastRenamed"] = json!(host.aside.as_ref().map(|old| old.replica.cluster));
         facts["data"]["unstartedRestore"] = json!(host.unstarted_restore());
         let Some(data) = host.data.as_ref().filter(|_| !host.is_data_hidden()) else {
             return facts;
