@@ -305,7 +305,11 @@ pub async fn end_without_run(
         say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
     }
 
-    let keeps_record = plan.leaves_earlier_work() && !agrees_to_drop();
+    // Unfinished upkeep must not hold a pipeline up.
+    let is_manual_change = expected.is_none() && matches!(task, Some(Task::Change(_)));
+    let leaves_work = plan.leaves_earlier_work()
+        || (is_manual_change && has_upkeep_left(&plan.base, &**cluster).await);
+    let keeps_record = leaves_work && !agrees_to_drop();
     if keeps_record {
         say("The earlier apply still counts as unfinished, because it left work pending.".into());
     }
@@ -325,6 +329,12 @@ pub async fn end_without_run(
         say(format!("{result}: {}", why.message.as_str()).into());
     }
     Some(Exit::Done)
+}
+
+/// Whether an unfinished compaction or defragmentation has steps left.
+async fn has_upkeep_left(live: &Observation, cluster: &impl Etcd) -> bool {
+    let intent = last_apply::intent(cluster, live).await.unwrap_or_default();
+    intent.is_some_and(|intent| intent.is_upkeep() && !intent.remaining(live).is_empty())
 }
 
 /// Repeats the write check on the members with an unfinished change. If it failed after the last step, the retry has no steps.

@@ -23,7 +23,7 @@ use crate::plan::document::Document;
 use crate::plan::request::{Request, Task};
 use crate::report::{PlanView, pasteable_commands};
 use crate::topology::{
-    self, Contents, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyFile,
+    self, Contents, Driver, ExtraPolicy, Hooks, SharedFiles, SshAccess, Topology, TopologyFile,
 };
 
 pub(super) use write::{read_back, replace, save};
@@ -40,6 +40,8 @@ pub(super) struct Wanted {
     text_digest: String,
     /// Its contents, without the values that look secret.
     pub(super) topology: Topology,
+    /// The driver as the file has it. In `topology`, the ssh flags may have overridden it.
+    pub(super) own_driver: Driver,
     secrets: Secrets,
     pub(super) extra_policy: ExtraPolicy,
     pub(super) hooks: Hooks,
@@ -119,7 +121,17 @@ impl Wanted {
         let (extra_policy, hooks) = Default::default();
         let (text_digest, warnings) = (source.sha256.clone(), Vec::from_iter(changed));
         let access = plan.requires().ssh_access.clone();
-        Ok(Self { source, text_digest, topology, secrets, extra_policy, hooks, access, warnings })
+        Ok(Self {
+            source,
+            text_digest,
+            own_driver: topology.driver.clone(),
+            topology,
+            secrets,
+            extra_policy,
+            hooks,
+            access,
+            warnings,
+        })
     }
 }
 
@@ -201,6 +213,7 @@ fn parse_contents(
     Ok(Contents::Cluster(Wanted {
         source: Source { file: file.to_owned(), sha256 },
         text_digest,
+        own_driver: topology.driver.clone(),
         topology,
         secrets,
         extra_policy,

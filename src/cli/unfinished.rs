@@ -19,6 +19,7 @@ use crate::plan::request::Task;
 use crate::plan::unfinished::UnfinishedWork;
 use crate::report::Status;
 use crate::report::runs::{action_line, change};
+use crate::topology::Topology;
 
 /// The unfinished apply of a cluster that answers.
 pub(super) async fn in_cluster(
@@ -59,7 +60,8 @@ pub(super) fn work(
     sites: Sites,
 ) -> UnfinishedWork {
     UnfinishedWork {
-        file: file.map(|file| file.topology.clone()),
+        file: file
+            .map(|file| Topology { driver: file.own_driver.clone(), ..file.topology.clone() }),
         request: file.map(|file| file.request(Task::default())).unwrap_or_default(),
         live: live.cloned(),
         sites,

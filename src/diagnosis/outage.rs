@@ -33,7 +33,7 @@ pub(crate) use fault::Fault;
 pub(crate) use main_cause::MemberOnHost;
 use place::Place;
 use remedy::Remedies;
-pub(crate) use remedy::{Incident, MAY_BE_RUNNING, Remedy};
+pub(crate) use remedy::{Incident, Remedy};
 
 /// The cluster and its hosts, as they are now.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::{Check, Step};
 use crate::base::text::Text;
 use crate::cluster::member::Name;
-use crate::diagnosis::outage::{HostVerdict, MAY_BE_RUNNING, Remedy};
+use crate::diagnosis::outage::{HostVerdict, Remedy};
 use crate::plan::start_obstacles::Cause;
 use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
 
@@ -131,7 +131,9 @@ impl UnfinishedApply {
         let has_no_lock = self.work.serving().is_none() || self.work.record().is_none();
         let lock = match holder {
             Some(by) => Some(format!("{by} holds the lock, which expires 15 s after a crash")),
-            None if has_no_lock && !self.runs_here() => Some(MAY_BE_RUNNING.to_owned()),
+            None if has_no_lock && !self.runs_here() => Some(
+                "it may still be running elsewhere, without a lock: ask your team first".to_owned(),
+            ),
             None => None,
         };
         Finding::warning(code::UNFINISHED_APPLY, message)

@@ -89,7 +89,7 @@ fn a_restore_is_backed_out_of_until_its_cluster_starts() {
                 !status.contains("W0420") && (step == 1 || status.contains("running elsewhere"))
             );
             follow(desk, &status, "start ");
-            assert!(told(desk, "apply restore.json --yes", 4).contains("has run again"));
+            assert!(told(desk, "apply restore.json --yes", 4).contains("E0422"));
             assert_is_settled(desk, FILE);
         }
         for step in [4, 7] {
@@ -141,10 +141,15 @@ fn a_running_apply_is_told_from_a_killed_one() {
     for program in Program::all() {
         let desk = &Desk::with_sandbox(&program);
         desk.replace("next.yaml", "infra3");
+        desk.edit("next.yaml", "next.yaml", |file| {
+            file["host"]["env"]["ETCD_MAX_WALS"] = "7".into();
+            file["policy"]["syncSettings"] = false.into();
+        });
         let next = "-f sandbox/next.yaml";
         desk.run(&format!("apply {next} --yes --until 1"), 0);
         let stopped = told(desk, &format!("status {next} --hosts"), 3);
         assert!(stopped.contains("on purpose") && stopped.contains("W0305"));
+        assert!(stopped.contains("to continue: `etcdplan apply"));
         desk.edit("topology.yaml", "next.yaml", |_| {});
         follow(desk, &stopped, "or, to back out");
         assert_is_settled(desk, next);

@@ -57,6 +57,17 @@ fn a_restore_that_has_only_stopped_members_leaves_no_work() {
 }
 
 #[test]
+fn a_recovery_is_on_record_from_its_first_start() {
+    let told = reported("delete-data 2\ndelete-data 3\nrecover --lost m2 --lost m3 --until 4");
+    assert!(told.contains("adding m2") && told.contains("`etcdplan apply -f FILE`"), "{told}");
+}
+
+#[test]
+fn an_empty_apply_keeps_unfinished_upkeep() {
+    assert!(reported("apply --defragment all --until 1\napply").contains("--defragment m"));
+}
+
+#[test]
 fn a_restore_is_stale_once_the_old_cluster_has_served_again() {
     let printed = last_output(&format!(
         "{CLUSTER}\n{RESTORE} --until 3\nstart 1\nstart 2\nstart 3\napply-saved 0"

@@ -238,8 +238,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let has_lock = self.lock.lets_write();
         self.confirm_starts();
         // The run has acted only while there was no leader, so it has recorded nothing yet.
-        let has_news =
-            self.plan.purpose() == Purpose::Bootstrap || !self.record.settings.is_stored();
+        let has_news = self.plan.purpose() == Purpose::Bootstrap
+            || (!is_finished && self.plan.has_step(Op::replaces_cluster))
+            || !self.record.settings.is_stored();
         let has_started = self.plan.is_recovery()
             && last_apply::has_noted_starts(&*self.etcd, &self.progress.seen);
         let is_overdue = self.progress.seen.leader.is_some()

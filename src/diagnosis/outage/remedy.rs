@@ -19,9 +19,6 @@ use crate::plan::start_obstacles::Cause;
 use by_hand::by_hand;
 use commands::apply;
 
-/// The caveat for any remedy that could collide with a run on another machine.
-pub(crate) const MAY_BE_RUNNING: &str = "an apply may still be running elsewhere, because a restore, a destroy or an outage leaves no lock: ask your team first";
-
 /// Members that are down for the same cause.
 #[derive(Debug, Serialize)]
 pub(crate) struct Incident {
@@ -116,9 +113,12 @@ impl<'a> Remedies<'a> {
         all
     }
 
-    /// Warns that a restore or a destroy may have stopped the members on purpose.
+    /// Warns that a restore or a destroy may have stopped the members. Without a quorum, no lock shows that.
     fn add_caveats(&self, finding: &mut Finding) {
-        finding.details.insert(0, MAY_BE_RUNNING.into());
+        finding.details.insert(
+            0,
+            "a restore or destroy may still be running elsewhere: ask your team first".into(),
+        );
         let unread = self.outage.places.iter().filter(|place| place.seen.is_none());
         let hosts: Vec<_> = unread.map(|place| format!("`{}`", place.site.host)).collect();
         if !hosts.is_empty() {

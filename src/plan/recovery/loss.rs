@@ -25,7 +25,7 @@ pub(crate) fn of_restore(remains: &RecoveryEvidence) -> Finding {
 fn comparison(remains: &RecoveryEvidence) -> Vec<String> {
     let unknown = |why| format!("the number of lost revisions is unknown: {why}");
     let Some(BackupFacts { revision, keys, taken_at, .. }) = remains.backup else {
-        return vec![unknown("the backup was not read")];
+        return vec![unknown("nothing shows the backup's revision")];
     };
 
     let taken = taken_at.map(|time| format!(", taken at {}", date(time))).unwrap_or_default();

@@ -88,7 +88,13 @@ impl UnfinishedWork {
                 None => "to back out, which loses no data".to_owned(),
             };
         let words = format!("{}, and apply it", edits.join(", "));
-        Ok(vec![Hint::alternative(title).say(words).run(command).planned()])
+        let mut hint = Hint::alternative(title).say(words).run(command).planned();
+        if let (Some(member), None) = (self.moving_member(), old_host) {
+            hint.conditions.push(format!(
+                "if the data of {member} has not left its old host, which `apply` checks"
+            ));
+        }
+        Ok(vec![hint])
     }
 
     /// Adds a hint whose command the planner accepts, or else what stands in its way.

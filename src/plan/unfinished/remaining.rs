@@ -103,6 +103,11 @@ impl Intent {
             }
             (Op::Backup { .. }, _) if !self.restarted.done.is_empty() => true,
             (Op::Stop { .. }, Some(now)) if !now.health.may_run() => true,
+            (Op::Defragment { .. }, Some(now))
+                if before.is_some_and(|old| has_shrunk(old, now)) =>
+            {
+                true
+            }
             (Op::AddLearner { .. }, now) => now.is_some(),
             (Op::Remove, now) => now.is_none(),
             (Op::Promote, Some(now)) => now.role == Role::Voter,
@@ -139,6 +144,10 @@ impl Intent {
     }
 }
 
+fn has_shrunk(before: &LiveMember, now: &LiveMember) -> bool {
+    now.db_size.is_some() && now.db_size < before.db_size
+}
+
 /// The step with its addresses, because the reader may not have the file that it came from.
 impl fmt::Display for RemainingStep<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -148,6 +157,9 @@ impl fmt::Display for RemainingStep<'_> {
             Op::UpdatePeerUrls { peer_urls } => write!(f, "moving {member} to `{peer_urls}`"),
             Op::MoveData { to, .. } => write!(f, "copying the data of {member} to `{}`", to.host),
             Op::Start { at } => write!(f, "starting {member} on `{}`", at.host),
+            Op::Stop { .. } if self.now.is_none() => {
+                write!(f, "making sure that the removed {member} is stopped")
+            }
             Op::Restart { .. } if self.is_reboot => write!(f, "rebooting the host of {member}"),
             Op::Restart { version: Some(to), .. }
                 if self.before.is_some_and(|it| it.version != Some(to)) =>

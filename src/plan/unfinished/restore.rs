@@ -111,9 +111,10 @@ impl UnfinishedWork {
 
     /// The `recover` that continues a restore whose cluster has not started.
     fn plan_again(&self) -> Vec<Hint> {
-        let without_data = self.sites.0.iter().filter(|site| !self.has_old_data(site));
-        let lost =
-            names_flag(Flag::Lost, without_data.filter_map(|site| site.entry.clone()).collect());
+        // A host that was not read is not known to be lost, so `recover` itself asks about it.
+        let without_data = self.emptied().filter(|site| !self.has_old_data(site));
+        let lost: Vec<_> =
+            without_data.filter_map(|site| site.entry.as_ref()).map(Flag::lost).collect();
         let recover = |backup: Option<&str>| {
             let backup = backup.map(|path| Flag::Backup(shell_words::quote(path).into_owned()));
             Verb::Recover.with(backup.into_iter().chain(lost.clone()))

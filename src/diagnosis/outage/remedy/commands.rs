@@ -13,6 +13,7 @@ use crate::diagnosis::outage::prospect::Prospect;
 use crate::diagnosis::outage::{Fault, Place};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::plan::start_obstacles::Cause;
+use crate::topology::DataPolicy;
 
 const BELOW: &str = "the last command below";
 
@@ -75,6 +76,12 @@ impl Remedies<'_> {
                 };
                 then(finding, &later, hint);
             }
+            _ if !is_serving
+                && first.cause == Cause::MissingData
+                && group.iter().all(|(place, _)| self.is_moved(place)) =>
+            {
+                finding.help.push("the file moves that data from another host, so run this again once the quorum is back".into());
+            }
             _ => {
                 self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
                 let step = if place.member.is_none() {
@@ -119,6 +126,11 @@ impl Remedies<'_> {
         places.filter(|place| place.member.is_none() && place.seen.is_none()).map(|place| {
             format!("power the host of {} on, because the file lets it join", place.name).into()
         })
+    }
+
+    /// Whether the file asks for a member's data to be copied to this host.
+    fn is_moved(&self, place: &Place<'_>) -> bool {
+        place.entry(self.outage.file.topology).is_some_and(|entry| entry.data == DataPolicy::Copy)
     }
 
     fn is_last_change(&self, group: &Faults<'_>) -> bool {
