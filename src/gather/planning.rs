@@ -71,7 +71,7 @@ pub async fn plan_live(
     match Box::pin(gather_and_plan(topology, &start, flags, cluster, hosts)).await {
         Ok(plan) if plan.starts_restored_data() => outage::with_first_hint(
             made,
-            Hint::ask_doctor("a restore has not finished, so see how to continue it or back out"),
+            Hint::ask_doctor("to see how to continue the unfinished restore, or back out of it"),
         ),
         Ok(plan) if plan.applyable && plan.is_recovery() => outage::advise_start(made),
         Ok(_) | Err(_) => made,

@@ -91,6 +91,16 @@ impl<'a> Outage<'a> {
     /// Whether a host has data apart from the cluster's, with writes that the cluster may lack.
     pub(super) fn may_have_own_writes(&self, place: &Place<'_>) -> bool {
         let own: Vec<_> = self.own_side().iter().map(|place| place.site).collect();
+
+        // Restored data that has never started has no writes of its own. But peers whose old data is still renamed may
+        // have begun again on empty disks, and lack even those of the backup.
+        let is_unstarted = place.site.data().is_some_and(|data| data.unstarted_restore.is_some());
+        let has_begun_again =
+            |site: &&Site| site.data().is_some_and(|it| it.last_renamed == self.cluster);
+        if is_unstarted && !own.iter().any(has_begun_again) {
+            return false;
+        }
+
         if own.is_empty() {
             let cluster = place.site.owner().map(|owner| owner.cluster);
             return cluster != self.cluster && !place.site.has_no_write();

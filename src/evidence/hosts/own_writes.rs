@@ -74,10 +74,8 @@ impl Site {
         self.history().zip(owner).is_some_and(|(own, other)| own.removed.contains(&other.member))
     }
 
-    /// Whether no client has ever written to this data. Restored data has only the writes of its source.
     pub(crate) fn has_no_write(&self) -> bool {
-        let is_unstarted = self.data().is_some_and(|data| data.unstarted_restore.is_some());
-        is_unstarted || self.history().is_some_and(History::has_no_write)
+        self.history().is_some_and(History::has_no_write)
     }
 
     /// Whether no other host is known to have its last write, although they were compared or it has run alone.

@@ -52,7 +52,11 @@ impl UnfinishedWork {
         else {
             return Ok(Vec::new());
         };
-        if intent.is_upkeep() || !intent.reboots.0.is_empty() || intent.base.leader.is_none() {
+        // A plan that began in an outage or in the middle of a join does not show what the cluster was before.
+        let base = &intent.base;
+        let is_base_unknown =
+            base.leader.is_none() || base.members.iter().any(|it| it.name.is_none());
+        if intent.is_upkeep() || !intent.reboots.0.is_empty() || is_base_unknown {
             return Ok(Vec::new());
         }
         if intent.base.members.iter().any(|old| live.member(old.id).is_none()) {

@@ -63,6 +63,11 @@ pub(super) fn story(rng: &mut Rng) -> Story {
         *accident = Some(mishap(rng));
     }
 
+    // A start on an emptied disk neither finishes nor undoes anything. `wrong_repairs.rs` has those.
+    let only_stopped = change.contains("--backup") && flags.until.is_some_and(|step| step <= 3);
+    let may_empty_a_disk =
+        ["--replace", "copy", "recover"].iter().any(|it| change.contains(it)) && !only_stopped;
+    let by_hand = by_hand.replace("start", if may_empty_a_disk { "reboot" } else { "start" });
     story.lines.extend(by_hand.lines().map(|line| line.parse::<Line>().unwrap()));
     story.lines.push(Line::Handover);
     story

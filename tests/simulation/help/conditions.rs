@@ -20,6 +20,7 @@ const NOT_NOW: &[&str] = &[
     "once the member is back",
     "before the first step",
     "to see why",
+    "to see how to ",
     "run this command again",
     "to compare both sides",
     "to stop the member and copy its data instead",
