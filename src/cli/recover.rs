@@ -40,6 +40,9 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         ..wanted.request(Task::Recover { in_place: args.in_place })
     };
     let plan = make_with_advice(&wanted.topology, &seen, &request);
+    let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
+    let is_continued =
+        restores && seen.evidence.remains.survey.disks().any(|it| it.cluster == plan.goal().id);
     if args.output.has_json() {
         file::read_back(&plan)?;
     }
@@ -47,10 +50,10 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     if args.output.format == Format::Text {
         let depth = if args.output.verbose { Depth::Verbose } else { Depth::Normal };
         let mut report = report_for(&Ok((&plan).into()), Format::Text, depth, console);
-        // An accepted plan with a backup continues or replaces any earlier restore.
+        // A plan that continues or replaces an unfinished restore needs no advice about it.
         let work =
             unfinished::work(Some(&wanted), seen.evidence.remains.survey.live.as_ref(), sites);
-        if work.record().is_none() && !(plan.applyable && args.backup.is_some()) {
+        if work.record().is_none() && !(plan.applyable && (is_continued || args.backup.is_some())) {
             unfinished::with_history(work).report_in(&mut report.findings, Severity::Warning);
         }
         console.invocation.complete(&mut report.findings);
@@ -71,8 +74,11 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         )
     } else {
         let again = console.invocation.command_line(&["recover"], &[]);
-        let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
-        let id = if restores { ", and the next one has a different cluster id" } else { "" };
+        let id = if restores && !is_continued {
+            ", and the next one has a different cluster id"
+        } else {
+            ""
+        };
         format!("This plan is not saved{id}. To save one for `apply`: `{again} -o recovery.json`")
     };
     if plan.applyable && args.output.format == Format::Text {

@@ -4,6 +4,7 @@ use crate::base::finding::{Finding, Severity, code};
 use crate::base::help::{Check, Step};
 use crate::base::text::Text;
 use crate::cluster::member::Name;
+use crate::diagnosis::listed;
 use crate::diagnosis::outage::{HostVerdict, Remedy};
 use crate::plan::start_obstacles::Cause;
 use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
@@ -49,6 +50,19 @@ impl UnfinishedApply {
             incident.finding.help.retain(|help| needs_repair && is_repair(help));
             incident.finding.details.clone_from(&incident.evidence);
             incident.remedy = if needs_repair { Remedy::Repair } else { Remedy::Choose };
+
+            // That data only looks lost or foreign.
+            let is_about_data = matches!(incident.cause, Cause::MissingData | Cause::OtherCluster);
+            if is_about_data
+                && incident.members.iter().all(|name| self.work.has_renamed_data_of(name))
+            {
+                let verb = if incident.members.len() == 1 { "is" } else { "are" };
+                let names = listed(&incident.members);
+                incident.finding.message =
+                    format!("{names} {verb} down because a restore has renamed the old data")
+                        .into();
+                incident.finding.details.clear();
+            }
         }
 
         if self.work.restore_stage().is_some() {

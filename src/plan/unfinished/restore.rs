@@ -5,7 +5,7 @@ use super::change::names_flag;
 use crate::base::finding::Finding;
 use crate::base::help::{Command, Flag, Hint, Verb};
 use crate::cluster::action::Origin;
-use crate::cluster::member::{ClusterId, Role};
+use crate::cluster::member::{ClusterId, Name, Role};
 use crate::evidence::hosts::{DataState, History, Site};
 use crate::evidence::restored_data::UnstartedRestore;
 
@@ -39,6 +39,11 @@ impl UnfinishedWork {
 
         let is_parked = self.parked().next().is_some() && self.intent().is_none();
         is_parked.then_some(RestoreStage::ApiServersStopped)
+    }
+
+    /// Whether a restore has renamed this member's data, and no etcd has run on its host since.
+    pub(crate) fn has_renamed_data_of(&self, member: &Name) -> bool {
+        self.renamed().any(|site| site.entry.as_ref() == Some(member))
     }
 
     pub(super) fn describe_restore(&self) -> Vec<String> {
