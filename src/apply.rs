@@ -19,6 +19,7 @@ pub(crate) mod run;
 pub(crate) mod run_loop;
 pub(crate) mod sandbox;
 pub(crate) mod session;
+pub(crate) mod without_run;
 
 use std::time::Duration;
 

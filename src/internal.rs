@@ -37,11 +37,12 @@ pub use crate::topology::schema::file_schema;
 pub use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
-pub use crate::apply::ending::{Ending, Outcome, Shortfall, end_without_run};
+pub use crate::apply::ending::{Ending, Outcome, Shortfall};
 pub use crate::apply::expected_change_id::check_is_expected;
 pub use crate::apply::run_loop::AfterChores;
 pub use crate::apply::session::aftermath::Aftermath;
 pub use crate::apply::session::{RunEnd, SessionFlags, run_session};
+pub use crate::apply::without_run::end_without_run;
 pub use crate::backend::{
     Backend, Call, Clock, Etcd, HostOperations, JournalLine, Keys, Lease, OnCopy, WriteError,
 };

@@ -8,9 +8,8 @@ use tokio::sync::watch;
 use crate::apply::crashes::{ServingProcess, check_at_end};
 use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
-use crate::backend::keys::deferred::{self, Deferred};
-use crate::backend::keys::last_apply::{self, ApplyState};
-use crate::backend::{Backend, Etcd, HostOperations, Lease as _, WriteError};
+use crate::backend::keys::last_apply;
+use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
@@ -20,18 +19,12 @@ use crate::cluster::quorum::Standing;
 use crate::etcd::LockAttempt;
 use crate::etcd::lock::key_unavailable;
 use crate::evidence::databases::{may_be_full, nearly_full};
-use crate::evidence::intent::LAST_APPLY_KEY;
-use crate::evidence::settings_record::SettingsBase;
 use crate::gather::look::look;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;
 use crate::plan::document::Document;
-use crate::plan::host_settings::reverts::cleanup_jobs;
-use crate::plan::outline::outline;
 use crate::plan::purpose::Purpose;
-use crate::plan::request::Task;
 use crate::report::status;
-use crate::safety::unfinished_apply;
 
 /// The end of an apply that has had a run.
 #[derive(Debug)]
@@ -275,123 +268,9 @@ impl Outcome {
     }
 }
 
-/// Ends an apply that needs no run, and returns its exit code. `task` is what a plan from a file was asked for.
-/// `expected` is the id of `--expect`. `agrees_to_drop` asks a person whether an earlier apply's work is abandoned.
-pub async fn end_without_run(
-    plan: &Document,
-    task: Option<&Task>,
-    expected: Option<&str>,
-    cluster: &Arc<impl Etcd>,
-    hosts: &impl HostOperations,
-    agrees_to_drop: impl FnOnce() -> bool,
-    say: &mut impl FnMut(Text),
-) -> Option<Exit> {
-    if !plan.applyable {
-        return Some(Exit::after(&plan.findings));
-    }
-    if plan.needs_run() {
-        return None;
-    }
-    if !is_healthy(plan, &plan.base) {
-        return Some(Exit::Refused);
-    }
-    if matches!(task, Some(Task::Change(_)))
-        && let Some(rejection) = Box::pin(find_rejected_write(&plan.base, &**cluster)).await
-    {
-        say(rejection);
-        return Some(Exit::Refused);
-    }
-    if expected.is_some_and(|id| id != plan.scope().id()) {
-        say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
-    }
-
-    // Unfinished upkeep must not hold a pipeline up.
-    let is_manual_change = expected.is_none() && matches!(task, Some(Task::Change(_)));
-    let leaves_work = plan.leaves_earlier_work()
-        || (is_manual_change && has_upkeep_left(&plan.base, &**cluster).await);
-    let keeps_record = leaves_work && !agrees_to_drop();
-    if keeps_record {
-        say("The earlier apply still counts as unfinished, because it left work pending.".into());
-    }
-    let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
-    let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates);
-    let is_last_apply = (supersedes || has_found_settings) && !keeps_record;
-    if (is_last_apply || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
-        && let Err(why) = update_records(plan, is_last_apply, cluster, hosts).await
-    {
-        let result = if supersedes {
-            "The earlier apply still counts as unfinished"
-        } else if has_found_settings {
-            "The settings were not recorded"
-        } else {
-            "The cluster did not record the updates queued on this machine"
-        };
-        say(format!("{result}: {}", why.message.as_str()).into());
-    }
-    Some(Exit::Done)
-}
-
-/// Whether an unfinished compaction or defragmentation has steps left.
-async fn has_upkeep_left(live: &Observation, cluster: &impl Etcd) -> bool {
-    let intent = last_apply::intent(cluster, live).await.unwrap_or_default();
-    intent.is_some_and(|intent| intent.is_upkeep() && !intent.remaining(live).is_empty())
-}
-
-/// Repeats the write check on the members with an unfinished change. If it failed after the last step, the retry has no steps.
-async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<Text> {
-    let change = last_apply::change(cluster, live).await.ok()??;
-    for member in live.voters().filter(|member| change.unfinished_start(member).is_some()) {
-        if let Some(endpoint) = &member.endpoint
-            && let Err(WriteError::Rejected(why)) =
-                cluster.rewrite_key_through(endpoint, LAST_APPLY_KEY).await
-        {
-            let code = code::REJECTS_WRITES;
-            return Some(format!("But {member} still rejects writes: {why}  [{code}]").into());
-        }
-    }
-    None
-}
-
 /// A plan without steps counts as a success only if the cluster is healthy.
-fn is_healthy(plan: &Document, live: &Observation) -> bool {
+pub(super) fn is_healthy(plan: &Document, live: &Observation) -> bool {
     status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
-}
-
-/// Upkeep that has nothing left to do says nothing about an unfinished change of members.
-async fn supersedes_unfinished_apply(
-    plan: &Document,
-    task: Option<&Task>,
-    cluster: &impl Etcd,
-) -> bool {
-    match task {
-        Some(Task::Change(_)) => {
-            unfinished_apply(&plan.base).is_some()
-                || matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(_)))
-                || matches!(last_apply::change(cluster, &plan.base).await, Ok(Some(last)) if !last.finished)
-        }
-        Some(Task::Upkeep(_)) => {
-            matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(intent)) if intent.is_upkeep())
-        }
-        Some(Task::Bootstrap | Task::Destroy | Task::Recover { .. }) | None => false,
-    }
-}
-
-/// Records a plan that has nothing to do if it `is_last_apply`, and then what has waited on this machine.
-async fn update_records(
-    plan: &Document,
-    is_last_apply: bool,
-    cluster: &Arc<impl Etcd>,
-    hosts: &impl HostOperations,
-) -> Result<(), Finding> {
-    let lock = match cluster.try_lock().await? {
-        LockAttempt::Taken(lock) => lock,
-        LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
-    };
-    let written =
-        if is_last_apply { write_unless_stale(plan, &**cluster, hosts).await } else { Ok(()) };
-    let flushed = deferred::flush(&**cluster, &plan.base).await.map_err(key_unavailable);
-    lock.release().await;
-    written.and(flushed)
 }
 
 /// Every step is done, but a rollout must not take the change for complete.
@@ -403,41 +282,6 @@ async fn record_shortfall(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(
     let written = last_apply::reopen_change(&**cluster, &plan.plan_id).await;
     lock.release().await;
     written.map_err(key_unavailable)
-}
-
-async fn write_unless_stale(
-    plan: &Document,
-    cluster: &impl Etcd,
-    hosts: &impl HostOperations,
-) -> Result<(), Finding> {
-    let now = cluster.look().await.ok();
-    let is_current = |now: &Observation| {
-        now.cluster_id == plan.base.cluster_id && now.last_apply == plan.base.last_apply
-    };
-    let Some(now) = now.filter(is_current) else {
-        return Err(Finding::refusal(
-            code::STALE_PLAN,
-            "the cluster has changed since this plan was made",
-        ));
-    };
-    for job in cleanup_jobs(plan) {
-        hosts.forget_obsolete_originals(&job).await?;
-    }
-
-    let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
-    plan.update_record(&mut settings);
-    let earlier = last_apply::change(cluster, &now).await.unwrap_or_default();
-    last_apply::write(
-        cluster,
-        &cluster.holder(),
-        &plan.plan_id,
-        &plan.base,
-        ApplyState::Finished(Some(outline(plan))),
-        &settings,
-        plan.last_change(earlier.as_ref(), &BTreeSet::new(), true),
-    )
-    .await
-    .map(drop)
 }
 
 impl Document {

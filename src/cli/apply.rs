@@ -17,10 +17,11 @@ use crate::apply::RunOptions;
 use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
-use crate::apply::ending::{Ending, end_without_run};
+use crate::apply::ending::Ending;
 use crate::apply::expected_change_id::check_is_expected;
 use crate::apply::live::Access;
 use crate::apply::session::{SessionFlags, run_session};
+use crate::apply::without_run::end_without_run;
 use crate::backend::journal::{self, Journal};
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
