@@ -102,8 +102,16 @@ impl SettingsRecord {
     /// Takes in what a plan has learned from the hosts.
     pub(crate) fn update_from(&mut self, base: &SettingsBase) {
         for id in &base.found {
+            // With `host.settings: check` the plan has no originals, but a later revert needs the recorded ones.
+            let is_still_managed = |key: &Key| {
+                base.given.may_be_set(*id, key)
+                    || base
+                        .given
+                        .get(*id, key)
+                        .is_some_and(|it| self.given.get(*id, key) == Some(it))
+            };
+            self.originals.retain(|member, key| member != *id || is_still_managed(key));
             self.given.0.extend(base.given.0.get(id).map(|given| (*id, given.clone())));
-            self.originals.0.remove(id);
         }
 
         for id in base.found.union(&base.corrected) {
@@ -257,4 +265,28 @@ pub(crate) fn is_named(entry: &MemberSpec, key: &Key) -> bool {
 /// Whether a setting is that of `listenPeerURLs` or `listenClientURLs`.
 pub(crate) fn is_listener(key: &Key) -> bool {
     *key == Key::LISTEN_PEER_URLS || *key == Key::LISTEN_CLIENT_URLS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_without_originals_keeps_those_of_the_managed_settings() {
+        let id = MemberId(1);
+        let [named, reverted] = ["ETCD_CERT_FILE", "ETCD_LOG_LEVEL"].map(Key::named);
+        let mut record = SettingsRecord::default();
+        for key in [&named, &reverted] {
+            record.given.insert(id, key, Some("new"));
+            record.originals.insert(id, key, "old");
+        }
+        let mut base = SettingsBase { found: [id].into(), ..SettingsBase::default() };
+        base.given.insert(id, &named, Some("new"));
+        base.given.insert(id, &reverted, Some(""));
+
+        record.update_from(&base);
+
+        assert_eq!(record.originals.get(id, &named), Some("old"));
+        assert_eq!(record.originals.get(id, &reverted), None);
+    }
 }
