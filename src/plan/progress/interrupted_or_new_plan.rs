@@ -379,7 +379,15 @@ impl Interrupted {
             .version
             .is_none_or(|wanted| versions.all(|ran| ran == wanted));
         let done = self.plan.steps.iter().take(self.done);
-        done.filter(|step| matches!(step.op(), Op::Start { .. })).any(|start| {
+        // A promotion makes the learner's restart count as done, even if the member then failed its checks.
+        let is_promoted = |name: &Name| {
+            done.clone().any(|step| step.op() == Op::Promote && step.action.member == *name)
+        };
+        let is_start = |step: &&Step| {
+            matches!(step.op(), Op::Start { .. })
+                || (step.op().restarts() && is_promoted(&step.action.member))
+        };
+        done.clone().filter(is_start).any(|start| {
             let name = &start.action.member;
             let is_asked = request.change().is_some_and(|it| it.members.restart.contains(name));
             fresh.steps_of(name).any(|step| {
