@@ -103,6 +103,10 @@ struct CommandRecord {
     blow: Option<Blow>,
     /// The world just before a fault, until the next observation.
     before_unseen_fault: Option<Rc<World>>,
+    /// The world at the last observation, if a poisoned process was about to crash.
+    before_next_crash: Option<Rc<World>>,
+    /// Whether another run, possibly a killed one, held the lock when the command began.
+    was_locked: bool,
     /// The last member that was started before the blow.
     started_before_blow: Option<MemberId>,
     /// Whether the alarm was active when the command began.
@@ -161,6 +165,7 @@ impl Judge {
         let ready_api_servers = ready.map(|(number, _)| *number).collect();
         self.command = CommandRecord {
             had_alarm,
+            was_locked: world.newest().is_some_and(|replica| replica.lock.is_some()),
             was_healthy: world.is_healthy(),
             poisoned: bad_changes::poisoned_members(world),
             crashes: bad_changes::crashes(world),
@@ -191,7 +196,9 @@ impl Judge {
         );
     }
 
-    pub fn was_observed(&mut self) {
+    pub fn was_observed(&mut self, world: &World) {
+        let is_crash_due = world.hosts.values().any(|host| host.poisoning.dies_at.is_some());
+        self.command.before_next_crash = is_crash_due.then(|| Rc::new(world.clone()));
         self.command.before_unseen_fault = None;
     }
 

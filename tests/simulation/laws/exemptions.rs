@@ -3,6 +3,7 @@
 use strum::EnumIter;
 
 use crate::laws::Judge;
+use crate::laws::bad_changes::crashes;
 use crate::story::Blow;
 use crate::world::World;
 
@@ -51,7 +52,9 @@ impl Judge {
 
     /// Judges the world. If a law fails there and a fault has struck unseen, it must have held just before that fault.
     pub(super) fn as_last_seen(&mut self, world: &World, judge: impl Fn(&mut Self, &World)) {
-        let Some(earlier) = self.command.before_unseen_fault.clone() else {
+        let before_crash = self.command.before_next_crash.clone();
+        let before_crash = before_crash.filter(|seen| crashes(seen) < crashes(world));
+        let Some(earlier) = self.command.before_unseen_fault.clone().or(before_crash) else {
             return judge(self, world);
         };
         let undo = self.clone();

@@ -24,7 +24,9 @@ impl Judge {
             && plan.purpose() == Purpose::Change;
         // An empty plan has seen the hosts and written its record before the second operator began.
         let is_overtaken = self.command.is_overtaken && plan.steps.is_empty();
-        let is_write_lost = self.command.blow.is_some() && output.mentions("not record");
+        let is_write_lost = (self.command.blow.is_some() && output.mentions("not record"))
+            || (self.command.was_locked
+                && output.mentions("not recorded: another apply is running"));
         if is_complete && world.takes_writes() && !is_write_lost {
             self.unrecorded.retain(|_, why| *why != Exemption::StartedDuringAnAlarm);
         }

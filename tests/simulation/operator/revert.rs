@@ -6,7 +6,7 @@ use etcdplan::internal::Exit;
 
 use crate::laws::Law;
 use crate::operator::Life;
-use crate::story::{Command, File, Flags};
+use crate::story::{Command, File, Flags, Switch};
 use crate::world::{HEARTBEAT, QUOTA, Settings};
 
 /// A file, and the running and stored settings on each host that has a process.
@@ -34,7 +34,11 @@ impl Life {
         self.change_machines();
         self.edit(&before.file);
 
-        self.run(&Command::Apply(Flags::default()), None);
+        // Any restart of a sole voter needs the flag, as the change itself did.
+        let is_alone = self.file.members.len() == 1;
+        let flags =
+            if is_alone { Flags::default().with(Switch::AllowOutage) } else { Flags::default() };
+        self.run(&Command::Apply(flags), None);
         if !self.has_succeeded() {
             self.follow_first_command();
         }

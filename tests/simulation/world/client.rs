@@ -162,7 +162,7 @@ impl Etcd for Client {
             for process in state.world.hosts.values_mut().filter_map(|host| host.process.as_mut()) {
                 process.scrapes += u64::from(process.has_served);
             }
-            state.judge.was_observed();
+            state.judge.was_observed(&state.world);
             Ok(seen)
         })
     }
