@@ -74,7 +74,7 @@ impl Document {
 
         match self.settings_undo() {
             SettingsUndo::Revert if reach.is_file_unchanged => {
-                tasks.push(NAME_OLD_VALUES.to_owned())
+                tasks.push(NAME_OLD_VALUES.to_owned());
             }
             // The same commit may have added the policy, without which no plan notices a deleted line.
             SettingsUndo::Revert => tasks.push("revert the file but keep its `policy`".to_owned()),

@@ -124,7 +124,7 @@ fn a_revert_that_drops_the_policy_gets_a_warning() {
     desk.start_sandbox(1);
     let apply = || desk.run(&format!("{APPLY} --allow-outage"), 0);
     desk.edit("topology.yaml", "next.yaml", |file| {
-        file["host"]["env"]["ETCD_MAX_WALS"] = "7".into()
+        file["host"]["env"]["ETCD_MAX_WALS"] = "7".into();
     });
     apply();
 

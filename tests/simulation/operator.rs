@@ -400,7 +400,7 @@ impl Life {
         let mut hosts = Machines(scene.clone());
         if let Some(exit) =
             end_without_run(&plan, task, None, &cluster, &hosts, || false, &mut |line| {
-                output.say(line)
+                output.say(line);
             })
             .await
         {

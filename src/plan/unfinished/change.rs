@@ -105,7 +105,7 @@ impl UnfinishedWork {
     pub(super) fn offer(&self, finding: &mut Finding, hint: Hint) {
         match (&self.file, &self.live) {
             (Some(file), Some(live)) => {
-                self.ask_planner(file, live, |advisor| advisor.offer(finding, hint, &[]))
+                self.ask_planner(file, live, |advisor| advisor.offer(finding, hint, &[]));
             }
             _ => finding.help.push(hint.unchecked().into()),
         }
