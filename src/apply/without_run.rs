@@ -61,11 +61,15 @@ pub async fn end_without_run(
     }
     let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
     let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates);
-    let is_last_apply = (supersedes || has_found_settings) && !keeps_record;
-    if (is_last_apply || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
-        && let Err(why) = update_records(plan, is_last_apply, cluster, hosts).await
+    let update = if keeps_record {
+        has_found_settings.then_some(Update::OnlySettings)
+    } else {
+        (supersedes || has_found_settings).then_some(Update::FinishedApply)
+    };
+    if (update.is_some() || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
+        && let Err(why) = update_records(plan, update, cluster, hosts).await
     {
-        let result = if supersedes {
+        let result = if supersedes && !keeps_record {
             "The earlier apply still counts as unfinished"
         } else if has_found_settings {
             "The settings were not recorded"
@@ -117,10 +121,19 @@ async fn supersedes_unfinished_apply(
     }
 }
 
-/// Records a plan that has nothing to do if it `is_last_apply`, and then what has waited on this machine.
+/// What an empty apply writes to the record of the last apply.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Update {
+    /// The settings that it has found. The earlier apply stays unfinished.
+    OnlySettings,
+    /// A whole record, with itself as the last apply.
+    FinishedApply,
+}
+
+/// Writes the `update`, and the records that have waited on this machine.
 async fn update_records(
     plan: &Document,
-    is_last_apply: bool,
+    update: Option<Update>,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
@@ -128,8 +141,10 @@ async fn update_records(
         LockAttempt::Taken(lock) => lock,
         LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
     };
-    let written =
-        if is_last_apply { write_unless_stale(plan, &**cluster, hosts).await } else { Ok(()) };
+    let written = match update {
+        Some(update) => Box::pin(write_unless_stale(plan, update, &**cluster, hosts)).await,
+        None => Ok(()),
+    };
     let flushed = deferred::flush(&**cluster, &plan.base).await.map_err(key_unavailable);
     lock.release().await;
     written.and(flushed)
@@ -137,6 +152,7 @@ async fn update_records(
 
 async fn write_unless_stale(
     plan: &Document,
+    update: Update,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
@@ -156,6 +172,12 @@ async fn write_unless_stale(
 
     let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
     plan.update_record(&mut settings);
+    if update == Update::OnlySettings {
+        // The unfinished record may itself still wait on this machine.
+        deferred::flush(cluster, &now).await.map_err(key_unavailable)?;
+        return last_apply::write_settings(cluster, &now, &settings).await.map_err(key_unavailable);
+    }
+
     let earlier = last_apply::change(cluster, &now).await.unwrap_or_default();
     last_apply::write(
         cluster,

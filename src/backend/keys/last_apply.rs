@@ -100,14 +100,7 @@ pub(crate) async fn write(
     let outcome = ApplyOutcome { finished_at: finished.then(|| etcd.date().into()), summary };
     let raft_index = seen.raft_index.unwrap_or_default();
     let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
-    let SettingsRecord { given: mut members, mut originals } = settings.clone();
-    members.0.retain(|id, _| seen.member(*id).is_some());
-    originals.retain(|id, key| members.contains(id, key));
-    let settings = (!members.0.is_empty()).then_some(Settings {
-        cluster: seen.cluster_id,
-        members,
-        originals,
-    });
+    let settings = settings_to_store(settings, seen);
     // Serializing strings and numbers cannot fail.
     let record = serde_json::to_string(&Record { apply, intent, settings, change, outcome })
         .unwrap_or_default();
@@ -234,6 +227,30 @@ pub(crate) async fn reopen_change(etcd: &impl Etcd, plan_id: &str) -> Result<(),
     };
     *finished = false.into();
     etcd.write_key(LAST_APPLY_KEY, &record.to_string()).await
+}
+
+/// Replaces only the settings in the record, so that its apply stays unfinished. The error is etcd's message.
+pub(crate) async fn write_settings(
+    etcd: &impl Etcd,
+    seen: &Observation,
+    settings: &SettingsRecord,
+) -> Result<(), String> {
+    let found = in_cluster(etcd, seen).await?.and_then(|it| serde_json::from_slice(&it).ok());
+    let Some(Value::Object(mut record)) = found else {
+        return Err(format!("`{LAST_APPLY_KEY}` is missing or damaged"));
+    };
+    record.insert("settings".into(), serde_json::json!(settings_to_store(settings, seen)));
+    etcd.write_key(LAST_APPLY_KEY, &Value::Object(record).to_string()).await?;
+    forget_noted_starts(etcd, seen);
+    Ok(())
+}
+
+/// The settings of the members that still exist.
+fn settings_to_store(settings: &SettingsRecord, seen: &Observation) -> Option<Settings> {
+    let SettingsRecord { given: mut members, mut originals } = settings.clone();
+    members.0.retain(|id, _| seen.member(*id).is_some());
+    originals.retain(|id, key| members.contains(id, key));
+    (!members.0.is_empty()).then_some(Settings { cluster: seen.cluster_id, members, originals })
 }
 
 /// The settings that the members were last given. None are known if the record has come with a backup.
