@@ -156,6 +156,12 @@ impl Life {
             };
             return Ok(self.first_advice(&output.at_the_end, &rest.command, goal)?.or(Some(rest)));
         }
+        let first_help = output.findings.first().and_then(|finding| finding.help.first());
+        if first_help.is_some_and(|help| help.as_str().contains("continue the unfinished restore"))
+        {
+            let command = self.unfinished_apply().and_then(|it| self.continuing_command(&it));
+            return Ok(command.map(|command| Advice::new(&self.file, command)));
+        }
         match self.first_advice(&output.findings, &command, goal)? {
             None if is_success => {
                 let problems = self.status().findings;

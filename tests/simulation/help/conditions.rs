@@ -20,6 +20,7 @@ const NOT_NOW: &[&str] = &[
     "once the member is back",
     "before the first step",
     "to see why",
+    "if that is not intended",
     "to see how to ",
     "run this command again",
     "to compare both sides",

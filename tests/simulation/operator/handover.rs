@@ -7,7 +7,7 @@ use crate::laws::Law;
 use crate::operator::Life;
 use crate::scene::Scene;
 use crate::story::{Command, Flags};
-use crate::world::SECOND;
+use crate::world::{Power, SECOND};
 
 impl Life {
     /// From now on, the operator has none of the first one's journals, records and saved plans.
@@ -30,7 +30,7 @@ impl Life {
         let is_same = own.as_ref().map(|it| &it.help) == shared.as_ref().map(|it| &it.help);
         self.judge.require(is_same, Law::SameForEveryone, "two operators get different remedies");
 
-        let Some(command) = shared.as_ref().and_then(continuing_command) else { return };
+        let Some(command) = shared.and_then(|it| self.continuing_command(&it)) else { return };
         self.tell(|| format!("=> {command}"));
         self.run(&command, None);
         let has_succeeded = self.has_succeeded();
@@ -45,6 +45,17 @@ impl Life {
                 "the advised command leaves work",
             );
         }
+    }
+
+    /// The command that continues the unfinished apply, as the operator types it.
+    pub fn continuing_command(&self, finding: &Finding) -> Option<Command> {
+        let mut command = first_command(finding)?;
+        // Only a person can declare an unreachable host lost, here as in any other recovery.
+        if let Command::Recover(flags) = &mut command {
+            let gone = self.world.hosts.iter().filter(|(_, host)| host.power == Power::Gone);
+            flags.lost.extend(gone.map(|(number, _)| format!("m{number}")));
+        }
+        Some(command)
     }
 
     /// What `status --hosts` reports as unfinished.
@@ -78,7 +89,7 @@ impl Life {
 }
 
 /// The first command of a remedy, unless it needs a different file or a backup that the operator must choose.
-fn continuing_command(finding: &Finding) -> Option<Command> {
+fn first_command(finding: &Finding) -> Option<Command> {
     let help = finding.help.iter().find(|help| !help.as_str().contains("BACKUP"))?.as_str();
     let command = help.split_once("`etcdplan ")?.1.split_once('`')?.0;
     let words =

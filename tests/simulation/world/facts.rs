@@ -58,6 +58,7 @@ impl Host {
                 "state": if owner.is_some() { "whole" } else { "empty" },
                 "owner": owner,
             },
+            "originals": json!(self.local_settings().redacted())["originals"],
             "boot": { "mounts": [mount] },
             "readiness": { "version": release(self.installed), "freeKiB": free, "fileSystems": { "/data": disk } },
         })

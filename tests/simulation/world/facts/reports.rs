@@ -66,7 +66,6 @@ impl World {
         if host.stored.as_ref().is_some_and(|stored| stored.forces_new_cluster) {
             facts["forcedIn"] = SETTINGS.into();
         }
-        facts["originals"] = json!(host.local_settings().redacted())["originals"].take();
         if !host.starts_at_boot {
             facts["boot"]["disabledUnits"] = json!(["etcd.service"]);
         }
