@@ -331,7 +331,7 @@ pub fn lock_machine(_id: ClusterId) -> Result<UnixListener, Finding> {
 }
 
 fn held(holder: &str) -> Finding {
-    Finding::not_yet("E0440", format!("another apply is running: {holder}"))
+    Finding::not_yet(code::LOCK_IS_HELD, format!("another apply is running: {holder}"))
         .help("wait for the other apply to finish: `--lock-timeout`")
         .help("if the other apply has lost its terminal, stop its process with `kill -KILL`, and run this command again to continue")
         .help(format!("if the other apply has crashed, its lock expires within {}", TimeSpan(TTL)))

@@ -8,6 +8,7 @@ use crate::apply::session::Session;
 use crate::apply::session::last_apply_record::Record;
 use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
 use crate::base::finding::{Finding, Severity, code};
+use crate::base::help::{Flag, Hint, Verb};
 use crate::cluster::member::Health;
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::Observation;
@@ -105,7 +106,26 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             ];
             no_lock.help.splice(0..0, helps.map(Into::into));
         }
+        if self.may_be_in_crash_loop(&no_lock).await {
+            let start = Hint::when("if etcd keeps crashing, so that no lock expires")
+                .say("start it with the file's settings")
+                .run(Verb::Apply.with([Flag::RESTART_ALL]));
+            no_lock.help.insert(0, start.unchecked().into());
+        }
         no_lock
+    }
+
+    /// Whether a sole voter has lost its process while this run waited for the lock. Each start renews all leases.
+    async fn may_be_in_crash_loop(&self, no_lock: &Finding) -> bool {
+        let [voter] = self.plan.base.voters().collect::<Vec<_>>()[..] else { return false };
+        if ![code::LOCK_IS_HELD, code::NO_LOCK].contains(&&*no_lock.code)
+            || self.history.has_acted
+            || !self.plan.steps.iter().any(|step| step.op().restarts())
+        {
+            return false;
+        }
+        let Ok(now) = self.etcd.look().await else { return true };
+        now.member(voter.id).is_some_and(|now| now.started_at != voter.started_at)
     }
 
     /// Takes the lock as soon as there is a quorum, or checks that this run still holds it.

@@ -157,6 +157,8 @@ pub(crate) const SETTINGS_DIFF: &str = "W0511";
 pub(crate) const API_SERVER_PAUSES: &str = "W0573";
 /// `kubeadm upgrade` may undo the change.
 pub(crate) const UNDONE_BY_KUBEADM: &str = "W0583";
+/// Another apply holds the lock.
+pub(crate) const LOCK_IS_HELD: &str = "E0440";
 /// etcd cannot grant the lock.
 pub(crate) const NO_LOCK: &str = "E0441";
 /// The cluster rejects the writes that take or remove the lock, or that record a run.

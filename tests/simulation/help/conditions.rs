@@ -5,7 +5,7 @@ use etcdplan::survey::ListedMember;
 use crate::help::commands::is_change;
 use crate::help::reading::Reader;
 use crate::story::Command;
-use crate::world::{NETWORK, Power, Settings, Wal, host_number};
+use crate::world::{Host, NETWORK, Power, Settings, Wal, host_number};
 
 /// How a help begins that has a condition, a purpose, or a time.
 const BEGINNINGS: [&str; 9] =
@@ -82,6 +82,7 @@ const CONDITIONS: &[Condition] = &[
     (&["if the file omits members that are down"], |it| {
         it.world().newest().is_some_and(|all| all.voters().count() > it.life.file.members.len())
     }),
+    (&["if etcd keeps crashing"], |it| it.world().hosts.values().any(Host::is_looping)),
     (&["if a member must be replaced first"], |it| it.needs_a_replacement()),
     (&["` into the file until"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
     (&["after the repair of"], |it| it.hosts_would_start()),
