@@ -22,12 +22,14 @@ async fn a_cluster_from_its_first_day() {
         let plan = desk.run("plan -f sandbox/topology.yaml --detailed-exitcode", 0);
         assert!(plan.contains("\nNo changes.\n"), "{plan}");
 
-        // An apply with nothing to do clears the note about an unfinished apply.
+        // An apply with nothing to do keeps the note about an unfinished apply.
         let is_told = || desk.run("status -f sandbox/topology.yaml", 0).contains("not finished");
         let part = desk.run("apply -f sandbox/topology.yaml --restart all --yes --until s2", 0);
         assert!(!part.contains("nothing to do"), "the leadership move is still ahead: {part}");
         assert!(is_told());
         desk.run("apply -f sandbox/topology.yaml --yes", 0);
+        assert!(is_told());
+        desk.run("apply -f sandbox/topology.yaml --restart all --yes", 0);
         assert!(!is_told());
 
         // A plan is reviewed, applied in two parts, and applied again.
@@ -37,14 +39,9 @@ async fn a_cluster_from_its_first_day() {
         let half = desk.run("apply plan.json --yes --until s2", 0);
         assert!(half.contains("Stopped after 2 of "), "{half}");
         assert!(half.contains("To continue: etcdplan apply plan.json --yes\n"), "{half}");
-        // The command is advised only while its file holds that plan.
-        let is_advised = || desk.run("status -f sandbox/next.yaml", 0).contains("apply plan.json");
-        let saved = desk.folder.path().join("plan.json");
-        let reviewed = fs::read(&saved).unwrap();
-        desk.run("plan -f sandbox/topology.yaml -o plan.json", 0);
-        assert!(!is_advised());
-        fs::write(&saved, reviewed).unwrap();
-        assert!(is_advised());
+        // The advice does not depend on the saved plan, which a colleague lacks.
+        let status = desk.run("status -f sandbox/next.yaml", 0);
+        assert!(status.contains("`etcdplan apply -f sandbox/next.yaml`"), "{status}");
         let again = desk.run("apply plan.json --yes --until s2", 0);
         assert!(again.contains("Nothing was changed."), "{again}");
         let whole = desk.run("apply plan.json --yes", 0);

@@ -93,8 +93,13 @@ fn frozen_keys_are_read() {
         }
     }
 
-    // One of the three restarts is done.
-    put("unfinished-restart");
+    // One of the three restarts is done. The sample gets the start times of these members, or all would count as restarted.
+    let mut record: Value =
+        serde_json::from_str(&put("unfinished-restart")["etcdplan/last-apply"]).unwrap();
+    let seen: Value =
+        serde_json::from_str(&desk.run("observe -f sandbox/topology.yaml -q", 0)).unwrap();
+    record["intent"]["base"]["members"] = seen["members"].clone();
+    etcdctl(&["put", "etcdplan/last-apply", &record.to_string()]);
     let told = plan();
     assert!(told.contains("[W0420]"), "{told}");
     assert_eq!(told.matches("was to be restarted").count(), 2, "{told}");
@@ -105,8 +110,6 @@ fn frozen_keys_are_read() {
     let file = fs::read("tests/released/08b7438/keys/out-of-service.json").unwrap();
     let keys: BTreeMap<String, String> = serde_json::from_slice(&file).unwrap();
     let (key, holder) = keys.iter().find(|(key, _)| key.contains("out-of-service")).unwrap();
-    let seen: Value =
-        serde_json::from_str(&desk.run("observe -f sandbox/topology.yaml -q", 0)).unwrap();
     let (prefix, id) =
         (key.rsplit_once('/').unwrap().0, seen["members"][0]["id"].as_str().unwrap());
     etcdctl(&["put", &format!("{prefix}/{id}"), holder]);

@@ -80,11 +80,13 @@ fn a_change_of_settings_is_a_change() {
     assert!(!back.contains("W0423"), "{back}");
     plan(0);
 
-    // An unfinished apply stays so until its own command finds nothing to do, or a person applies the file.
+    // An unfinished apply stays so until its work is done.
     desk.run("apply -f sandbox/t.yaml --yes --restart all --until 1", 0);
     desk.run(&apply, 0);
     plan(2);
     desk.run("apply -f sandbox/t.yaml --yes", 0);
+    plan(2);
+    desk.run("apply -f sandbox/t.yaml --yes --restart all", 0);
     plan(0);
 
     let record = etcdctl(&["get", "etcdplan/last-apply", "--print-value-only"]);
