@@ -41,6 +41,9 @@ impl ProcessDriver {
         let log = EtcdLog::read(&sources, &[], runs_at);
         // Somebody may have started it without a pid file.
         let is_open = storage::is_in_use(path.as_ref());
+        // On its way out, etcd closes its data and then waits up to a second for its peers' connections.
+        let is_exiting = log.was_asked_to_stop && !is_open;
+        let process = if is_exiting { None } else { process };
         let run = match process {
             Some((_, run)) => run,
             None if is_open => RunState::Running,
