@@ -56,6 +56,8 @@ pub struct Observed {
     pub failed_member: Option<FailedMember>,
     /// Whether all peers had connected to the member that the current step has started, just before the observation.
     pub peers_have_connected: bool,
+    /// Whether another apply holds the lock. `--lock-timeout` limits that wait, and the step timeout does not.
+    pub waits_for_lock: bool,
 }
 
 /// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
@@ -142,7 +144,9 @@ impl<'p> Run<'p> {
         if let Some(next) = self.stop_for_failed_member(observed) {
             return next;
         }
-        self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
+        if !observed.waits_for_lock {
+            self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
+        }
         self.pass(elapsed);
         // Nothing that the run waits for will come, even if no member answers.
         let decision = self
@@ -398,6 +402,7 @@ impl From<Look> for Observed {
             failed_start: None,
             failed_member: None,
             peers_have_connected: false,
+            waits_for_lock: false,
         }
     }
 }

@@ -207,6 +207,9 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         if has_quorum && let Some(age) = self.lock.age() {
             since = since.min(self.now().saturating_sub(age));
         }
+        let waits_for_lock = cluster
+            .as_ref()
+            .is_err_and(|why| why.iter().any(|finding| finding.code == code::LOCK_IS_HELD));
         let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
         let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
         let failed_member = self.chores.changed.failed.clone();
@@ -218,6 +221,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             failed_start,
             failed_member,
             peers_have_connected,
+            waits_for_lock,
         }
     }
 
