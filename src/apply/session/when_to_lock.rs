@@ -107,7 +107,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             no_lock.help.splice(0..0, helps.map(Into::into));
         }
         if self.may_be_in_crash_loop(&no_lock).await {
-            let start = Hint::when("if etcd keeps crashing, so that no lock expires")
+            let start = Hint::when("if etcd is down or keeps crashing, so that no lock expires")
                 .say("start it with the file's settings")
                 .run(Verb::Apply.with([Flag::RESTART_ALL]));
             no_lock.help.insert(0, start.unchecked().into());

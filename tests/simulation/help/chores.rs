@@ -95,7 +95,7 @@ impl Reader<'_> {
                 return Err(NothingToDo);
             }
         }
-        if self.says(&["bring back or remove"]) {
+        if self.says(&["bring back or remove", "restart etcd on that host"]) {
             all.extend(self.bring_back(self.hosts()));
         }
         for (_, work) in WORK.iter().filter(|(phrases, _)| self.says(phrases)) {

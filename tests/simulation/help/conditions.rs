@@ -82,7 +82,12 @@ const CONDITIONS: &[Condition] = &[
     (&["if the file omits members that are down"], |it| {
         it.world().newest().is_some_and(|all| all.voters().count() > it.life.file.members.len())
     }),
-    (&["if etcd keeps crashing"], |it| it.world().hosts.values().any(Host::is_looping)),
+    (&["if etcd is down or keeps crashing"], |it| {
+        it.world().leader().is_none() || it.world().hosts.values().any(Host::is_looping)
+    }),
+    (&["if the data belongs to this member"], |it| {
+        !it.hosts().iter().any(|host| it.is_gone(*host))
+    }),
     (&["if a member must be replaced first"], |it| it.needs_a_replacement()),
     (&["` into the file until"], |it| !it.hosts().iter().any(|host| it.is_gone(*host))),
     (&["after the repair of"], |it| it.hosts_would_start()),
