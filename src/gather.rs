@@ -70,7 +70,7 @@ pub(crate) async fn recording(
     let has_hook = |hook| wanted.is_some_and(|wanted| wanted.hooks.program(hook).is_some());
     let unread = installs.as_ref().err().filter(|_| has_hook(Hook::Install));
     let unread_keys = settings.as_ref().err().cloned();
-    let SettingsRecord { given, originals } = settings.unwrap_or_default();
+    let SettingsRecord { given, originals, is_managed_by_kubespray } = settings.unwrap_or_default();
     let evidence = Evidence {
         checks: unread.into_iter().cloned().collect(),
         databases: cluster.databases(),
@@ -84,6 +84,7 @@ pub(crate) async fn recording(
         unread_keys,
         settings: given,
         originals,
+        is_managed_by_kubespray,
         local_settings: wanted.map(|file| local_settings(file, &live)).unwrap_or_default(),
         unfinished_starts: unfinished_starts(cluster, &live).await,
         out_of_service: if has_hook(Hook::AfterStart) {

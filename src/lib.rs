@@ -142,7 +142,7 @@
 //! | | Is a member in a crash loop? | `evidence/hosts/crashes.rs`; `machines/ssh/probe/crashes.rs` reads the exits |
 //! | | Which change of members was left half done? | `diagnosis/outage/membership.rs` |
 //! | | Does data have writes that the cluster lacks? | `evidence/hosts/own_writes.rs`; `storage/histories.rs` compares |
-//! | | What differs with kubeadm or kubespray? | `evidence/hosts/kubeadm.rs`, `plan/preflight/installers.rs` |
+//! | | What differs with kubeadm or kubespray? | `evidence/hosts/kubeadm.rs`, `plan/preflight/installers.rs`, `plan/kubespray.rs` |
 //! | | When is a new learner restarted? | `apply/session/stalled_learner.rs` |
 //! | | Does a start lower TLS? | `plan/less_tls.rs` |
 //! | | Who are the members if none answers? | `evidence/hosts/stored_members.rs` |

@@ -29,6 +29,7 @@ mod install_hook;
 pub(crate) mod invalid_settings;
 pub(crate) mod job;
 mod judge_steps;
+mod kubespray;
 mod less_tls;
 pub(crate) mod make;
 mod new_cluster;

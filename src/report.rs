@@ -325,6 +325,11 @@ fn explanation(finding: &Finding) -> Vec<Text> {
     evidence(finding).chain(help).collect()
 }
 
+/// Whether two adjacent lines of a finding belong to one code block.
+fn is_same_block(line: &Text, next: &Text) -> bool {
+    line.as_verbatim().is_some() && next.as_verbatim().is_some()
+}
+
 fn evidence(finding: &Finding) -> impl Iterator<Item = Text> {
     let places = finding.at.iter().map(|at| {
         let place = format!("{}:{}:{}", at.file, at.line, at.column);

@@ -13,6 +13,7 @@ use crate::base::text::Text;
 use crate::cluster::observation::Observation;
 use crate::etcd::LockAttempt;
 use crate::etcd::lock::key_unavailable;
+use crate::evidence::hosts::Sites;
 use crate::evidence::intent::LAST_APPLY_KEY;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::document::Document;
@@ -60,7 +61,9 @@ pub async fn end_without_run(
         say("The earlier apply still counts as unfinished, because it left work pending.".into());
     }
     let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
-    let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates);
+    let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates)
+        || (matches!(task, Some(Task::Change(_)))
+            && Box::pin(has_found_kubespray(plan, &**cluster)).await);
     let update = if keeps_record {
         has_found_settings.then_some(Update::OnlySettings)
     } else {
@@ -79,6 +82,14 @@ pub async fn end_without_run(
         say(format!("{result}: {}", why.message.as_str()).into());
     }
     Some(Exit::Done)
+}
+
+/// Whether the hosts show that kubespray manages them, and the cluster has not recorded that yet.
+async fn has_found_kubespray(plan: &Document, cluster: &impl Etcd) -> bool {
+    plan.sites().and_then(Sites::are_managed_by_kubespray) == Some(true)
+        && last_apply::settings(cluster, &plan.base)
+            .await
+            .is_ok_and(|it| !it.is_managed_by_kubespray)
 }
 
 /// Whether an unfinished compaction or defragmentation has steps left.

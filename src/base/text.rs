@@ -105,7 +105,20 @@ pub(crate) fn escaped(words: String) -> String {
     shown
 }
 
+/// The indent that marks a line as code, as in Markdown.
+const VERBATIM_INDENT: &str = "    ";
+
 impl Text {
+    /// Creates a line of a code block. It is printed without wrapping or markup, so that it can be pasted into a file.
+    pub(crate) fn verbatim(line: &str) -> Self {
+        format!("{VERBATIM_INDENT}{line}").into()
+    }
+
+    /// Returns the content of a line that [`verbatim`](Self::verbatim) created.
+    pub(crate) fn as_verbatim(&self) -> Option<&str> {
+        self.0.strip_prefix(VERBATIM_INDENT)
+    }
+
     /// Renders the text, calling `run` to format each span.
     pub fn write(&self, run: impl Fn(Style, &str) -> String) -> String {
         let runs = self.0.split('`').zip([Style::Plain, Style::Code].into_iter().cycle());

@@ -106,11 +106,11 @@ impl Display for Drawn<'_> {
         }
         details.iter().try_for_each(|line| {
             let is_diff = matches!(line.words().next(), Some("+" | "-"));
-            write!(
-                f,
-                "\n{}",
-                if is_diff { line.as_str().replace(' ', FIXED) } else { line.as_str().to_owned() }
-            )
+            if is_diff || line.as_verbatim().is_some() {
+                write!(f, "\n{}", line.as_str().replace(' ', FIXED))
+            } else {
+                write!(f, "\n{}", line.as_str())
+            }
         })
     }
 }

@@ -12,6 +12,7 @@ mod disks;
 mod drift;
 mod facts;
 mod kubeadm;
+mod kubespray;
 mod last_start;
 mod own_writes;
 mod readiness;
@@ -40,6 +41,7 @@ pub(crate) use facts::{
     DataDirectory, DataState, Difference, History, HostFacts, HostIdentity, LackingTools,
     LocationField, Owner, Relocation, RunningEtcd,
 };
+pub(crate) use kubespray::{KubesprayFile, MemberCertificate};
 pub use last_start::HostReport;
 pub(crate) use last_start::{LastStart, OpenFiles, RunState, UnusedData};
 pub(crate) use readiness::{

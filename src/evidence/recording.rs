@@ -67,6 +67,9 @@ pub struct Evidence {
     /// The values that those settings had before.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) originals: RecordedOriginals,
+    /// Whether an apply has recorded that kubespray manages the hosts.
+    #[serde(rename = "kubespray", skip_serializing_if = "json::is_default")]
+    pub(crate) is_managed_by_kubespray: bool,
     /// With the `process` driver: the settings of each member on this machine.
     #[serde(skip)]
     pub(crate) local_settings: BTreeMap<MemberId, HostSettings>,

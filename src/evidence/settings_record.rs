@@ -12,6 +12,7 @@ use crate::cluster::member::MemberId;
 use crate::config::{Key, Values};
 use crate::evidence::databases::QUOTA;
 use crate::evidence::given_settings::{ChangedSetting, GivenSettings, may_be_removed, settings_of};
+use crate::evidence::hosts::Sites;
 use crate::evidence::originals::{ManagedSettings, is_placeholder};
 use crate::evidence::secret_values::WITHHELD;
 use crate::topology::MemberSpec;
@@ -25,6 +26,7 @@ pub(crate) struct RecordedOriginals(pub BTreeMap<MemberId, Values>);
 pub(crate) struct SettingsRecord {
     pub given: GivenSettings,
     pub originals: RecordedOriginals,
+    pub is_managed_by_kubespray: bool,
 }
 
 /// What the settings of the file are compared with.
@@ -84,6 +86,13 @@ impl RecordedOriginals {
 }
 
 impl SettingsRecord {
+    /// Records whether kubespray manages the hosts, if they show that.
+    pub(crate) fn note_installer(&mut self, hosts: &Sites) {
+        if let Some(is_managed) = hosts.are_managed_by_kubespray() {
+            self.is_managed_by_kubespray = is_managed;
+        }
+    }
+
     /// Records the originals of a start, which must not be in `given` yet. A setting that a release before 0.6 has
     /// recorded gets none, because the host no longer has its own value.
     pub(crate) fn add_originals(&mut self, id: MemberId, originals: &Values) {

@@ -13,7 +13,7 @@ impl UnfinishedWork {
         self.evidence.intent = last_apply::intent_or_restore(cluster, live).await;
         self.evidence.unfinished_starts = unfinished_starts(cluster, live).await;
 
-        let SettingsRecord { given, originals } =
+        let SettingsRecord { given, originals, .. } =
             last_apply::settings(cluster, live).await.unwrap_or_default();
         (self.evidence.settings, self.evidence.originals) = (given, originals);
         // With `policy.refresh` the hosts decide, so the record stands in for them only if the apply changes settings.

@@ -23,8 +23,8 @@ use crate::plan::recovery::{Means, stopped_members};
 use crate::plan::request::{Request, Task};
 use crate::plan::{
     api_servers, bootstrap, change, cluster_identity, defragment_and_compact, destroy, divergence,
-    failed_joins, hooks, install_hook, less_tls, preflight, recovery, repairs, restart_outage,
-    upgrade, warnings,
+    failed_joins, hooks, install_hook, kubespray, less_tls, preflight, recovery, repairs,
+    restart_outage, upgrade, warnings,
 };
 use crate::topology::{Hook, Topology};
 
@@ -166,6 +166,7 @@ fn add_notices(
     }
     draft.add(repairs::crash_loop_warnings(draft, seen));
     draft.add(recorded::left_out(draft));
+    draft.add(kubespray::from_record(draft, &seen.evidence));
     draft.add(reverts::without_policy(draft, seen, request));
     // With `policy.syncSettings`, a refusal has said so.
     if !request.syncs_settings || request.change().is_none() {

@@ -404,6 +404,8 @@ mod fixture;
 #[cfg(test)]
 mod installer_tests;
 #[cfg(test)]
+mod kubespray_tests;
+#[cfg(test)]
 mod listener_tests;
 #[cfg(test)]
 mod move_tests;

@@ -137,7 +137,12 @@ pub(super) fn finding(label: &str, finding: &Finding) -> Markup {
                 span.label { (label) } (inline(&finding.message)) " "
                 span.code { (finding.code) }
             }
-            @for line in explanation(finding) { p { (inline(&line)) } }
+            @for lines in explanation(finding).chunk_by(super::is_same_block) {
+                @match lines {
+                    [line] if line.as_verbatim().is_none() => p { (inline(line)) },
+                    _ => pre { @for line in lines.iter().filter_map(Text::as_verbatim) { span { (line) } } },
+                }
+            }
         }
     }
 }

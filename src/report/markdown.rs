@@ -12,7 +12,9 @@ use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Style, Text};
 use crate::report::aligned::aligned;
 use crate::report::plan::CHANGE;
-use crate::report::{Column, Report, Row, Section, label, shortened, without_repeats};
+use crate::report::{
+    Column, Report, Row, Section, is_same_block, label, shortened, without_repeats,
+};
 
 pub(crate) use many::markdown_overview;
 
@@ -149,10 +151,26 @@ fn alert(finding: &Finding) -> Part {
     let colour = if finding.severity == Severity::Warning { "WARNING" } else { "CAUTION" };
     let (label, message) = (label(finding.severity), inline(&finding.message));
     let lines = advice::explanation(finding);
-    let lines = lines.iter().map(|line| format!("> - {}\n", inline(line)));
+    let lines = lines.chunk_by(is_same_block).map(quoted_block);
     let head = format!("> [!{colour}]\n> **{label}{message}** {}\n", code(&finding.code));
     let text = iter::once(head).chain(lines).chain(["\n".to_owned()]).collect();
     Part { name: finding.code.to_string(), is_section: false, text }
+}
+
+/// Renders one line of a finding as a list item, or its verbatim lines as a code block.
+fn quoted_block(lines: &[Text]) -> String {
+    let code: Vec<_> = lines.iter().filter_map(Text::as_verbatim).collect();
+    if let ([line], []) = (lines, &code[..]) {
+        return format!("> - {}\n", inline(line));
+    }
+
+    let fence = fence(&code);
+    format!("> {fence}\n> {}\n> {fence}\n", code.join("\n> "))
+}
+
+/// Returns a code fence that none of these lines can close.
+fn fence(lines: &[impl AsRef<str>]) -> String {
+    "`".repeat(lines.iter().map(|line| ticks(line.as_ref())).fold(2, usize::max) + 1)
 }
 
 fn section(section: &Section) -> Part {
@@ -170,7 +188,7 @@ fn section(section: &Section) -> Part {
 fn difference(section: &Section) -> String {
     let lines = aligned(section, usize::MAX, |_: Ink, text| text.to_owned());
     let lines: Vec<String> = lines.into_iter().skip(1).flatten().collect();
-    let fence = "`".repeat(lines.iter().map(|line| ticks(line)).max().unwrap_or(0).max(2) + 1);
+    let fence = fence(&lines);
     // Diff highlighting marks a changed line with `!`, not `~`.
     let lines = lines.iter().map(|line| match line.strip_prefix('~') {
         Some(changed) => format!("!{changed}\n"),

@@ -100,6 +100,10 @@ fn wrap(margin: &str, text: &Text) -> Vec<String> {
     /// A non-breaking space.
     const FIXED: &str = "\u{a0}";
 
+    if let Some(line) = text.as_verbatim() {
+        return vec![format!("{margin}  {line}")];
+    }
+
     let options = Options::new(WIDTH)
         .initial_indent(margin)
         .subsequent_indent(margin)

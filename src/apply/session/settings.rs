@@ -49,7 +49,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     pub(super) async fn read_settings(&mut self, seen: &Observation) {
         let planned = || {
             let base = self.plan.settings_base().cloned().unwrap_or_default();
-            SettingsRecord { given: base.given, originals: base.originals }
+            SettingsRecord {
+                given: base.given,
+                originals: base.originals,
+                ..SettingsRecord::default()
+            }
         };
         let stored = last_apply::settings(&*self.etcd, seen).await.unwrap_or_else(|_| planned());
         // The survivor of a recovery in place keeps its ids, but may have missed the last writes of the record.
@@ -58,6 +62,9 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             current.given.forget_values();
         }
         self.plan.update_record(&mut current);
+        if let Some(checked) = self.backend.hosts().checked() {
+            current.note_installer(&checked.sites);
+        }
         let is_overtaken = seen.last_apply.as_ref().is_some_and(|last| {
             let is_later = match self.plan.new_cluster() {
                 Some(new) => new == seen.cluster_id && !stored.given.0.is_empty(),

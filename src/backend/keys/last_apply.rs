@@ -43,11 +43,17 @@ struct Settings {
     members: GivenSettings,
     #[serde(default, skip_serializing_if = "json::is_default")]
     originals: RecordedOriginals,
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    kubespray: bool,
 }
 
 impl From<Settings> for SettingsRecord {
     fn from(settings: Settings) -> Self {
-        Self { given: settings.members, originals: settings.originals }
+        Self {
+            given: settings.members,
+            originals: settings.originals,
+            is_managed_by_kubespray: settings.kubespray,
+        }
     }
 }
 
@@ -247,10 +253,16 @@ pub(crate) async fn write_settings(
 
 /// The settings of the members that still exist.
 fn settings_to_store(settings: &SettingsRecord, seen: &Observation) -> Option<Settings> {
-    let SettingsRecord { given: mut members, mut originals } = settings.clone();
+    let SettingsRecord { given: mut members, mut originals, is_managed_by_kubespray: kubespray } =
+        settings.clone();
     members.0.retain(|id, _| seen.member(*id).is_some());
     originals.retain(|id, key| members.contains(id, key));
-    (!members.0.is_empty()).then_some(Settings { cluster: seen.cluster_id, members, originals })
+    (kubespray || !members.0.is_empty()).then_some(Settings {
+        cluster: seen.cluster_id,
+        members,
+        originals,
+        kubespray,
+    })
 }
 
 /// The settings that the members were last given. None are known if the record has come with a backup.
@@ -324,7 +336,11 @@ fn noted_starts(etcd: &impl Etcd, seen: &Observation) -> SettingsRecord {
     let deferred = Deferred::load(etcd, seen);
     let given = deferred.last_value(STARTS).and_then(|text| json::read(text).ok());
     let originals = deferred.last_value(START_ORIGINALS).and_then(|text| json::read(text).ok());
-    SettingsRecord { given: given.unwrap_or_default(), originals: originals.unwrap_or_default() }
+    SettingsRecord {
+        given: given.unwrap_or_default(),
+        originals: originals.unwrap_or_default(),
+        ..SettingsRecord::default()
+    }
 }
 
 fn forget_noted_starts(etcd: &impl Etcd, seen: &Observation) {

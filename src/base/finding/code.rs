@@ -89,6 +89,8 @@ pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// A host differs from the file, or will not start its member as it runs now.
 pub(crate) const HOST_DRIFT: [&str; 5] =
     [IGNORED_SETTING, FORCED_AT_NEXT_START, OTHER_SETTINGS, PENDING_SETTINGS, NEXT_START_FAILS];
+/// The next run of kubespray may undo the plan.
+pub(crate) const UNDONE_BY_KUBESPRAY: &str = "W0582";
 /// A certificate is not for the client URL.
 pub(crate) const CLIENT_NAME: &str = "W0519";
 /// An alarm keeps etcd from writing one of etcdplan's keys.

@@ -35,6 +35,9 @@ pub(crate) struct HostFacts {
     /// The settings of the next start, if they can be read.
     #[serde(skip_serializing_if = "is_default")]
     pub stored: Option<Stored>,
+    /// The variables in kubespray's environment file that `stored` omits, such as `GOGC`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub other_variables: Values,
     /// The values that etcdplan has overridden.
     #[serde(skip_serializing_if = "is_default")]
     pub originals: BTreeMap<Key, HostOriginal>,

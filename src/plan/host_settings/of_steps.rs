@@ -192,5 +192,8 @@ impl Document {
         if let Some(base) = self.settings_base() {
             record.update_from(base);
         }
+        if let Some(hosts) = self.sites() {
+            record.note_installer(hosts);
+        }
     }
 }

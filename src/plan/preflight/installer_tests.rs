@@ -31,13 +31,12 @@ fn each_installer_is_told_what_the_plan_changes() {
         bed.ask_for("ETCD_LOG_OUTPUTS", "/${name}");
         bed
     };
-    kubespray(upgrade()).assert_finds("`etcd_version: 3.5.31`");
-    kubespray(upgrade()).assert_finds("inventory: `etcd_snapshot_count: \"5\"`");
-    kubespray(upgrade()).assert_finds("of `10.0.0.2`: `ETCD_LOG_OUTPUTS: \"/m2\"`");
-    kubespray(Bed::replacement()).assert_finds("hosts: `10.0.0.1`, `10.0.0.2`, `10.0.0.4`");
+    kubespray(Bed::replacement())
+        .assert_finds("`etcd_member_name`: `10.0.0.1`, `10.0.0.2`, `10.0.0.4`");
     let mut pods = kubeadm(upgrade());
     let Supervisor::Kubelet(pod) = &mut pods.host(3).supervisor else { panic!() };
     pod.mounts.last_mut().unwrap().host = "/etc/kubernetes/ssl".into();
+    pods.assert_finds("`etcd_version: 3.5.31`");
     pods.assert_finds("inventory: `etcd_snapshot_count: \"5\"`");
     kubeadm(upgrade()).assert_finds("`etcd.local.imageTag` to `3.5.31-0`");
     kubeadm(upgrade()).assert_finds("`{name: snapshot-count, value: \"5\"}`");

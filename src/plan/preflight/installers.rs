@@ -8,132 +8,117 @@ use crate::base::finding::{Finding, code};
 use crate::base::url::{Url, Urls};
 use crate::config::Key;
 use crate::evidence::hosts::{HostFacts, MemberChanges, Site};
+use crate::evidence::settings_record::is_listener;
 use crate::plan::document::Document;
+use crate::plan::kubespray;
 use crate::plan::preflight::Reviewer;
-use crate::topology::MemberSpec;
 
+/// A tool that generates etcd's static pod.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Installer {
+enum PodInstaller {
     Kubeadm,
-    Kubespray,
     /// `etcd_deployment_type: kubeadm`.
-    KubesprayWithPods,
+    Kubespray,
 }
 
-impl Installer {
-    /// `kubeadm upgrade` leaves an etcd alone that has hosts of its own.
-    fn of(facts: &HostFacts) -> Option<Self> {
-        if let (Some(folder), Some(_)) = (facts.kubeadm_folder(), &facts.api_server) {
-            return Some(if folder.ends_with("/ssl") {
-                Self::KubesprayWithPods
-            } else {
-                Self::Kubeadm
-            });
+impl PodInstaller {
+    fn detect(facts: &HostFacts) -> Option<Self> {
+        if facts.has_kubespray_pod() {
+            return Some(Self::Kubespray);
         }
-        let certificate = facts.stored.as_ref()?.settings.get("ETCD_CERT_FILE")?;
-        let is_its_file = ["/etc/etcd.env", "/etc/etcd-events.env"].contains(&&*certificate.file);
-        (is_its_file && certificate.value.contains("/member-")).then_some(Self::Kubespray)
+        // `kubeadm upgrade` leaves an external etcd alone.
+        (facts.kubeadm_folder().is_some() && facts.api_server.is_some()).then_some(Self::Kubeadm)
     }
 
-    /// kubespray always passes these settings. kubeadm 1.34 sorts duplicate flags by their value, so a second one
-    /// from `etcd_extra_vars` may lose.
+    /// Returns kubespray's variable for a flag that it always passes. kubeadm 1.34 sorts duplicate flags by their
+    /// value, so a second one from `etcd_extra_vars` may lose.
     fn own_variable(self, key: &Key) -> Option<String> {
         match (self, key.flag()?.as_str()) {
             (Self::Kubeadm, _) => None,
             (_, "auto-compaction-retention") => Some("etcd_compaction_retention".to_owned()),
-            (_, "metrics" | "election-timeout" | "heartbeat-interval" | "snapshot-count"
-                | "quota-backend-bytes" | "max-request-bytes")
-            // `etcd-events.env` lacks these two, and in such a file `etcd_extra_vars` wins.
-            | (Self::KubesprayWithPods, "log-level" | "listen-metrics-urls") => {
-                Some(key.as_str().to_lowercase())
-            }
+            (
+                _,
+                "metrics"
+                | "election-timeout"
+                | "heartbeat-interval"
+                | "snapshot-count"
+                | "quota-backend-bytes"
+                | "max-request-bytes"
+                | "log-level"
+                | "listen-metrics-urls",
+            ) => Some(key.as_str().to_lowercase()),
             _ => None,
         }
     }
 
-    /// How its configuration gets a setting. A value that `is_own` differs between the hosts.
-    fn help(self, key: &Key, value: Option<&str>, host: &str, is_own: bool) -> String {
-        if let Some(name) = self.own_variable(key).filter(|_| !is_own || self == Self::Kubespray) {
-            let scope = if is_own { format!(" for `{host}`") } else { String::new() };
+    /// Says how to put a setting into the installer's configuration.
+    fn help(self, key: &Key, value: Option<&str>, differs_by_host: bool) -> String {
+        if !differs_by_host && let Some(name) = self.own_variable(key) {
             return match value {
-                Some(value) => format!("set in the inventory{scope}: `{name}: {value:?}`"),
-                None => format!("set `{name}` in the inventory{scope} to etcd's default"),
+                Some(value) => format!("set in the inventory: `{name}: {value:?}`"),
+                None => format!("set `{name}` in the inventory to etcd's default"),
             };
         }
+
         let (field, name) = match (self, key.flag()) {
             (Self::Kubeadm, Some(flag)) => ("etcd.local.extraArgs", flag),
             (Self::Kubeadm, None) => ("etcd.local.extraEnvs", key.to_string()),
-            (Self::KubesprayWithPods, Some(flag)) => ("etcd_extra_vars", flag),
-            (Self::KubesprayWithPods, None) => return format!("set `{key}` in `kubeadm_patches`"),
-            (Self::Kubespray, _) => ("etcd_extra_vars", key.to_string()),
+            (Self::Kubespray, Some(flag)) => ("etcd_extra_vars", flag),
+            (Self::Kubespray, None) => return format!("set `{key}` in `kubeadm_patches`"),
         };
         match (self, value) {
             (_, None) => format!("take `{name}` out of `{field}`, if it is there"),
-            (Self::Kubespray, Some(value)) if is_own => {
-                format!("add to `{field}` of `{host}`: `{name}: {value:?}`")
-            }
-            _ if is_own => format!(
+            _ if differs_by_host => format!(
                 "`{name}` differs between the hosts, so give each a patch for kubeadm's `--patches`"
             ),
             (Self::Kubeadm, Some(value)) => {
                 format!("add to `{field}`: `{{name: {name}, value: {value:?}}}`")
             }
-            (_, Some(value)) => format!("add to `{field}`: `{name}: {value:?}`"),
+            (Self::Kubespray, Some(value)) => format!("add to `{field}`: `{name}: {value:?}`"),
         }
     }
 }
 
 impl Reviewer<'_> {
     pub(super) fn of_installer(&self, written: &[MemberChanges]) -> Option<Finding> {
-        let installer = self.hosts.0.iter().find_map(|site| Installer::of(site.facts().ok()?))?;
+        let hosts = || self.hosts.0.iter().filter_map(|site| site.facts().ok());
+        if let Some(file) = hosts().find_map(HostFacts::kubespray_file) {
+            return kubespray::with_snippet(self.plan, self.hosts, written, file);
+        }
+
+        let installer = hosts().find_map(PodInstaller::detect)?;
         let mut finding = match installer {
-            Installer::Kubeadm => self.of_kubeadm(written),
-            Installer::Kubespray | Installer::KubesprayWithPods => self.of_kubespray(),
+            PodInstaller::Kubeadm => self.of_kubeadm(written),
+            PodInstaller::Kubespray => self.of_kubespray_pods(),
         };
+
         let (entries, mut helps) = (&self.plan.topology.members, BTreeSet::new());
-        for MemberChanges { member, host, changes, .. } in written {
+        for MemberChanges { member, changes, .. } in written {
             for change in changes {
                 let name = change.key.as_str();
-                let entry = self.plan.topology.member(member);
-                let Some(asked) = entry.and_then(|entry| entry.host.env.get(name)) else {
+                let asked = self.plan.topology.member(member).and_then(|it| it.host.env.get(name));
+                let is_dropped = self.jobs.iter().any(|job| job.managed.dropped.contains(name));
+                if asked.is_none() && (!is_dropped || is_listener(&change.key)) {
                     continue;
-                };
-                let is_own = asked.contains("${")
-                    || entries.iter().any(|it| it.host.env.get(name) != Some(asked));
-                helps.insert(installer.help(&change.key, change.to.as_deref(), host, is_own));
+                }
+
+                let mut all_changes = written.iter().flat_map(|other| &other.changes);
+                let differs_by_host = asked.is_some_and(|value| value.contains("${"))
+                    || entries.iter().any(|it| it.host.env.get(name) != asked)
+                    || all_changes.any(|other| other.key == change.key && other.to != change.to);
+                helps.insert(installer.help(&change.key, change.to.as_deref(), differs_by_host));
             }
         }
         finding.help.extend(helps.into_iter().map(Into::into));
         (!finding.help.is_empty()).then_some(finding)
     }
 
-    fn of_kubespray(&self) -> Finding {
-        let mut finding =
-            Finding::warning("W0582", "the next run of kubespray may undo this change")
-                .detail("kubespray rewrites etcd's configuration from its inventory");
-        let version = self.jobs.iter().find_map(|job| {
-            let running = job.live.as_ref()?.version?;
-            job.op().started_version(None).filter(|next| *next != running)
-        });
-        if let Some(version) = version {
-            finding = finding
-                .detail(
-                    "it installs its own version on every member, even one too old for the data",
-                )
-                .help(format!("set in the inventory: `etcd_version: {version}`"));
+    fn of_kubespray_pods(&self) -> Finding {
+        let mut finding = kubespray::warning(self.plan);
+        if let Some(version) = kubespray::new_version(self.plan) {
+            finding = finding.help(format!("set in the inventory: `etcd_version: {version}`"));
         }
-        let (live, wanted) = (&self.plan.base.members, &self.plan.topology.members);
-        let is_same = live.len() == wanted.len()
-            && live
-                .iter()
-                .all(|old| wanted.iter().any(|new| new.peer_urls.shares_host(&old.peer_urls)));
-        if !is_same && !self.jobs.is_empty() && !self.plan.leaves_file_out() {
-            let hosts: Vec<_> = wanted.iter().map(MemberSpec::address).collect();
-            finding = finding.help(format!(
-                "give the `etcd` group exactly these hosts: `{}`",
-                hosts.join("`, `")
-            ));
-        }
+        finding.help.extend(kubespray::group_hint(self.plan));
         finding
     }
 

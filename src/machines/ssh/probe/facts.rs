@@ -187,10 +187,19 @@ fn redact(facts: &mut HostFacts, wanted: &Values) {
             debug_log::hide(value);
         }
     }
+    let kubespray_file = facts.kubespray_file();
     if let Some(stored) = &mut facts.stored {
         for (key, setting) in &stored.settings {
             if secret_values::is_secret(key.as_str(), &setting.value) {
                 debug_log::hide(&setting.value);
+            }
+
+            // The inventory snippet must be complete. kubespray writes etcdctl's variables itself.
+            let is_in_inventory = kubespray_file.is_some_and(|file| file.path() == setting.file)
+                && !key.as_str().starts_with("ETCDCTL_");
+            if is_in_inventory && !matters(key) {
+                let value = secret_values::redacted(key, &setting.value, wanted);
+                facts.other_variables.insert(key.clone(), value);
             }
         }
         stored.settings.retain(|key, _| matters(key));

@@ -1,0 +1,210 @@
+//! Works out the variables from which kubespray renders a given environment file.
+//!
+//! The file has three parts: fixed lines, then `etcd_extra_vars`, then the experimental settings. The last line for a
+//! setting wins, and etcd ignores an empty value. The source is `roles/etcd/templates` in kubespray 2.32.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::base::url::Url;
+use crate::config::{Key, Values};
+use crate::evidence::hosts::{KubesprayFile, MemberCertificate};
+use crate::plan::host_settings::urls;
+use crate::topology::MemberSpec;
+
+/// Ansible variables by name.
+pub(super) type Variables = BTreeMap<&'static str, Value>;
+
+pub(super) const MEMBER_NAME: &str = "etcd_member_name";
+
+/// The settings that both files always have, with their variables.
+const IN_BOTH_FILES: &[(&str, &str)] = &[
+    ("ETCD_AUTO_COMPACTION_RETENTION", "etcd_compaction_retention"),
+    ("ETCD_CLIENT_CERT_AUTH", "etcd_secure_client"),
+    ("ETCD_ELECTION_TIMEOUT", "etcd_election_timeout"),
+    ("ETCD_HEARTBEAT_INTERVAL", "etcd_heartbeat_interval"),
+    ("ETCD_MAX_REQUEST_BYTES", "etcd_max_request_bytes"),
+    ("ETCD_METRICS", "etcd_metrics"),
+    ("ETCD_PEER_CLIENT_CERT_AUTH", "etcd_peer_client_auth"),
+    ("ETCD_QUOTA_BACKEND_BYTES", "etcd_quota_backend_bytes"),
+    ("ETCD_SNAPSHOT_COUNT", "etcd_snapshot_count"),
+];
+
+const IN_MAIN_FILE: &[(&str, &str)] = &[
+    ("ETCD_DATA_DIR", "etcd_data_dir"),
+    ("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "etcd_experimental_initial_corrupt_check"),
+    (
+        "ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL",
+        "etcd_experimental_watch_progress_notify_interval",
+    ),
+    ("ETCD_LOG_LEVEL", "etcd_log_level"),
+    ("ETCD_MAX_SNAPSHOTS", "etcd_max_snapshots"),
+    ("ETCD_MAX_WALS", "etcd_max_wals"),
+];
+
+const IN_EVENTS_FILE: &[(&str, &str)] = &[("ETCD_DATA_DIR", "etcd_events_data_dir")];
+
+const IF_TRACING: &[(&str, &str)] = &[
+    (
+        "ETCD_EXPERIMENTAL_DISTRIBUTED_TRACING_ADDRESS",
+        "etcd_experimental_distributed_tracing_address",
+    ),
+    (
+        "ETCD_EXPERIMENTAL_DISTRIBUTED_TRACING_SAMPLING_RATE",
+        "etcd_experimental_distributed_tracing_sample_rate",
+    ),
+    (
+        "ETCD_EXPERIMENTAL_DISTRIBUTED_TRACING_SERVICE_NAME",
+        "etcd_experimental_distributed_tracing_service_name",
+    ),
+];
+
+/// Whether kubespray generates a setting that needs no variable, or that matters only at a member's first start.
+pub(super) fn is_generated(key: &Key) -> bool {
+    key.as_str().starts_with("ETCD_INITIAL_CLUSTER")
+        || key.as_str() == "ETCD_PROXY"
+        || *key == Key::IMAGE
+}
+
+/// Returns the value of `etcd_member_name`, to which kubespray adds a suffix in the events cluster.
+pub(super) fn member_name(entry: &MemberSpec, file: KubesprayFile) -> Value {
+    match file {
+        KubesprayFile::Main => json!(entry.name),
+        KubesprayFile::Events => json!(entry.name.trim_end_matches("-events")),
+    }
+}
+
+/// Returns the variables that give a member these settings. A setting that the plan deletes has an empty value.
+pub(super) fn variables(
+    entry: &MemberSpec,
+    mut settings: Values,
+    certificate: Option<MemberCertificate<'_>>,
+    file: KubesprayFile,
+) -> Variables {
+    settings.retain(|key, _| !is_generated(key) && *key != Key::NAME);
+    let mut host =
+        HostVariables { remaining: settings, own: Variables::new(), extra: Values::new() };
+
+    host.take(IN_BOTH_FILES);
+    if let Some(suites) = host.remaining.remove("ETCD_CIPHER_SUITES") {
+        host.own.insert("etcd_tls_cipher_suites", suites.split_terminator(',').collect());
+    }
+    if let Some(certificate) = certificate {
+        host.take_tls_files(certificate);
+    }
+
+    match file {
+        KubesprayFile::Main => {
+            host.take(IN_MAIN_FILE);
+            if let Some(urls) = host.remaining.remove("ETCD_LISTEN_METRICS_URLS") {
+                host.own.insert("etcd_listen_metrics_urls", urls.into());
+            }
+            host.take_tracing(entry);
+            host.take_urls(entry);
+        }
+        KubesprayFile::Events => {
+            host.take(IN_EVENTS_FILE);
+            // In `etcd_extra_vars`, these would also replace the main cluster's URLs.
+            for key in [
+                Key::ADVERTISE_CLIENT_URLS,
+                Key::PEER_URLS,
+                Key::LISTEN_CLIENT_URLS,
+                Key::LISTEN_PEER_URLS,
+            ] {
+                host.remaining.remove(&key);
+            }
+        }
+    }
+
+    let HostVariables { remaining, mut own, mut extra } = host;
+    extra.extend(remaining.into_iter().filter(|(_, value)| !value.is_empty()));
+    own.insert("etcd_extra_vars", json!(extra));
+    own
+}
+
+/// One host's settings, while they are being assigned to variables.
+struct HostVariables {
+    remaining: Values,
+    /// kubespray's own variables.
+    own: Variables,
+    /// The entries of `etcd_extra_vars` that override a fixed line.
+    extra: Values,
+}
+
+impl HostVariables {
+    /// Assigns these settings to their variables. An absent one gets an empty value, or kubespray would add its default.
+    fn take(&mut self, table: &[(&str, &'static str)]) {
+        for (setting, variable) in table {
+            self.own.insert(variable, self.remaining.remove(*setting).unwrap_or_default().into());
+        }
+    }
+
+    /// Takes a setting out, and returns its value if kubespray would render a different one.
+    fn take_if_different(&mut self, key: &Key, rendered: &str) -> Option<String> {
+        let value = self.remaining.remove(key).unwrap_or_default();
+        (!key.is_same(Some(&value), Some(rendered))).then_some(value)
+    }
+
+    fn override_if_different(&mut self, key: Key, rendered: &str) {
+        if let Some(value) = self.take_if_different(&key, rendered) {
+            self.extra.insert(key, value);
+        }
+    }
+
+    fn take_tls_files(&mut self, certificate: MemberCertificate<'_>) {
+        let MemberCertificate { directory, inventory_hostname: host, .. } = certificate;
+        for prefix in ["ETCD", "ETCD_PEER"] {
+            for (setting, rendered) in [
+                ("TRUSTED_CA_FILE", format!("{directory}/ca.pem")),
+                ("CERT_FILE", format!("{directory}/member-{host}.pem")),
+                ("KEY_FILE", format!("{directory}/member-{host}-key.pem")),
+            ] {
+                self.override_if_different(
+                    Key::from_variable(&format!("{prefix}_{setting}")),
+                    &rendered,
+                );
+            }
+        }
+    }
+
+    fn take_urls(&mut self, entry: &MemberSpec) {
+        let [client, peer] =
+            ["https://127.0.0.1:2379", "https://127.0.0.1:2380"].map(Url::observed);
+        let advertised = entry.peer_urls.first_host();
+        for (key, variable, url) in [
+            (Key::ADVERTISE_CLIENT_URLS, "etcd_client_url", &client),
+            (Key::PEER_URLS, "etcd_peer_url", &peer),
+        ] {
+            let value = self.take_if_different(&key, url.on_host(advertised).as_str());
+            if let Some(value) = value.filter(|value| !value.is_empty()) {
+                self.own.insert(variable, value.into());
+            }
+        }
+
+        // Behind NAT, a host listens on a different address than it advertises.
+        let listeners = urls(&self.remaining, &Key::LISTEN_PEER_URLS);
+        let address = listeners.iter().find(|url| !url.is_wildcard()).map_or(advertised, Url::host);
+        self.override_if_different(Key::LISTEN_PEER_URLS, peer.on_host(address).as_str());
+        self.override_if_different(
+            Key::LISTEN_CLIENT_URLS,
+            &format!("{},{client}", client.on_host(address)),
+        );
+    }
+
+    /// Uses kubespray's tracing block only if it fits: the block always sets the instance id to the member's name.
+    fn take_tracing(&mut self, entry: &MemberSpec) {
+        const ENABLE: &str = "ETCD_EXPERIMENTAL_ENABLE_DISTRIBUTED_TRACING";
+        const INSTANCE: &str = "ETCD_EXPERIMENTAL_DISTRIBUTED_TRACING_INSTANCE_ID";
+        let Some(enable) = self.remaining.get(ENABLE) else { return };
+
+        let fits = Key::is_true(enable)
+            && self.remaining.get(INSTANCE).is_some_and(|id| **id == *entry.name);
+        self.own.insert("etcd_experimental_enable_distributed_tracing", fits.into());
+        if fits {
+            self.remaining.remove(ENABLE);
+            self.remaining.remove(INSTANCE);
+            self.take(IF_TRACING);
+        }
+    }
+}
