@@ -6,6 +6,7 @@ pub(crate) mod certificates;
 pub(crate) mod comparison;
 pub(crate) mod databases;
 pub(crate) mod debug_log;
+pub(crate) mod default_ids;
 pub(crate) mod disks;
 pub(crate) mod etcd_log;
 pub(crate) mod examination;

@@ -162,7 +162,8 @@ impl Directories {
             database.as_ref().filter(|database| state == DiskState::Runs || database.is_whole());
         let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
         let revision = whole.map(backup_contents::revision);
-        let in_database = whole.map(backup_contents::state).unwrap_or_default();
+        let mut in_database = whole.map(backup_contents::state).unwrap_or_default();
+        in_database.keys = whole.and_then(keyspace::keys_if_unconfigured);
         let v2_keys = v2_keys(begin, v2_names, &wal, flaw);
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };

@@ -7,6 +7,7 @@ use futures_util::future::{OptionFuture, join};
 use tokio::fs::File;
 use tokio::time::Instant;
 
+use crate::base::finding::code::NEVER_CLUSTERED;
 use crate::base::amount::{Size, date, seconds};
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
@@ -194,9 +195,11 @@ async fn measure(
     apply.overrule(&mut verdict);
     add_setting_problems(&mut seen, &examined.evidence, topology);
     verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
-    // A script that has never asked for the hosts keeps its exit code while all members serve.
-    for risk in verdict.risks.iter_mut().filter(|_| !args.login.hosts) {
-        risk.severity = Severity::Warning;
+    // A script that has never asked for the hosts keeps its exit code while all members serve one cluster.
+    for risk in &mut verdict.risks {
+        if !args.login.hosts && risk.code != NEVER_CLUSTERED {
+            risk.severity = Severity::Warning;
+        }
     }
     status.explain(&verdict, Severity::Error);
     status.defer_to(&apply);

@@ -109,6 +109,7 @@ impl HostEvidence {
             |place: &&Place<'_>| faults.iter().all(|(other, _)| other.site != place.site);
         risks.extend(outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>()));
         risks.extend(outage.missing_member());
+        risks.extend(outage.never_clustered());
         risks.splice(0..0, outage.foreign_members());
         risks.splice(0..0, self.sites().api_certificates());
         risks.extend(outage.rejected_clients());

@@ -37,6 +37,8 @@ pub(crate) struct HostStates {
     pub quotas: BTreeMap<Name, Size>,
     /// The settings on each host, with their originals. The `process` driver has these too.
     pub settings: BTreeMap<Name, HostSettings>,
+    /// For each host with the default ids: the commands that clear it for a different member.
+    pub rename_hints: BTreeMap<Name, Vec<Text>>,
     /// The API server on the host of each member.
     pub api_servers: BTreeMap<Name, ApiServer>,
     /// The members whose hosts can run no static pod before `kubeadm join`.

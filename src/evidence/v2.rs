@@ -68,6 +68,9 @@ pub struct StoredState {
     /// The size that etcd compares with its quota.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub db_size: Option<Size>,
+    /// The number of keys, which is counted only for an unconfigured etcd.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<u64>,
     /// Whether an alarm is active.
     #[serde(skip_serializing_if = "json::is_default")]
     pub has_alarm: bool,

@@ -21,7 +21,7 @@ use crate::gather::look::{START, look_until_settled, while_counting_traffic};
 use crate::plan::document::Document;
 use crate::plan::make::make;
 use crate::plan::purpose::Purpose;
-use crate::plan::recovery::loss;
+use crate::plan::recovery::{loss, unconfigured_data};
 use crate::plan::request::{Request, Task};
 use crate::topology::{MemberSpec, Topology};
 
@@ -46,7 +46,11 @@ pub async fn survey(
     on_failures(disks.failures.values().cloned().map(Finding::into_warning).collect());
     disks.inspections.extend(by_hand);
     add_disks(&mut remains, disks);
-    add_members(&mut remains, topology, cluster, began).await?;
+
+    // An unconfigured etcd would answer as if it were the lost cluster.
+    if unconfigured_data::refusals(topology, &remains).is_empty() {
+        add_members(&mut remains, topology, cluster, began).await?;
+    }
     Ok(remains)
 }
 

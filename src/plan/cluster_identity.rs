@@ -6,6 +6,7 @@ use crate::base::url::Url;
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
+use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::draft::Draft;
 use crate::plan::request::Task;
@@ -78,7 +79,10 @@ pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Opt
 
 pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Finding> {
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
-        return Err(second);
+        let is_default = live.cluster_id == DEFAULT_IDS.cluster;
+        return Err(second.details(is_default.then_some(
+            "every etcd that first ran unconfigured has this id, so a package may have started them: see `etcdplan explain W0735`",
+        )));
     }
     for MemberSpec { name, client_urls, peer_urls, .. } in &topology.members {
         // At a member's own address, a process with an unknown cluster id is taken to be that member.
@@ -114,13 +118,33 @@ pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec
 
 /// Whether the file has the cluster's id, or a peer URL of it. A shared name proves nothing.
 fn is_tied_to_file(draft: &Draft) -> bool {
+    if is_lookalike(&draft.topology, &draft.base) {
+        return false;
+    }
+
     let is_listed = |entry: &MemberSpec| {
         draft.base.members.iter().any(|member| member.peer_urls.shares_any(&entry.peer_urls))
     };
     draft.topology.cluster.id.is_some() || draft.topology.members.iter().any(is_listed)
 }
 
-fn unrelated_cluster(draft: &Draft) -> Finding {
+/// Whether a cluster has nothing in common with the file except the defaults of an unconfigured etcd.
+pub(super) fn is_lookalike(topology: &Topology, live: &Observation) -> bool {
+    let is_in_file = |member| topology.members.iter().any(|entry| is_described_by(member, entry));
+    live.cluster_id == DEFAULT_IDS.cluster && !live.members.iter().any(is_in_file)
+}
+
+pub(super) fn unrelated_cluster(draft: &Draft) -> Finding {
+    if is_lookalike(&draft.topology, &draft.base) {
+        return Finding::refusal(
+            "E0544",
+            "the cluster that answers has none of the file's members",
+        )
+        .details(draft.base.members.iter().map(located))
+        .detail("its id proves nothing: every etcd that first ran unconfigured has that id")
+        .help("if the endpoints lead to another cluster, correct them");
+    }
+
     Finding::refusal("E0544", "the cluster that answers has none of the file's peer URLs")
         .details(draft.base.members.iter().map(located))
         .help(format!("if it is the right one, set `cluster.id` to `{}`", draft.base.cluster_id))

@@ -10,7 +10,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::plan::Step;
-use crate::plan::cluster_identity::is_this_cluster;
+use crate::plan::cluster_identity::{is_lookalike, is_this_cluster, unrelated_cluster};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::document::Document;
 use crate::plan::draft::{Draft, Proposal};
@@ -32,6 +32,9 @@ pub(super) fn propose(
     }
     is_this_cluster(topology, &draft.base)?;
     check_members_match(topology, &draft.base)?;
+    if is_lookalike(topology, &draft.base) {
+        return Err(unrelated_cluster(draft).into());
+    }
     draft.plan.topology.policy.min_can_lose = MinCanLose::Auto;
     draft.plan.limits = Limits { allow_outage: true, min_can_lose: None };
 

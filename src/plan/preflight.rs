@@ -14,6 +14,7 @@ pub(crate) mod reboots;
 mod removed_data;
 pub(crate) mod set_aside;
 mod side_effects;
+mod unconfigured_data;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,7 +85,11 @@ pub(super) fn add_to(draft: &mut Draft, sites: Sites, review: Review, sync: &Set
 /// Reviews the remaining steps of a plan. If `approved` is set, exactly those settings must be sufficient.
 pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberChanges]>) -> Review {
     let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
-    let findings = reviewer.of_new_cluster();
+    // Any other advice about these hosts would be misleading.
+    let mut findings = reviewer.of_unconfigured_data();
+    if findings.is_empty() {
+        findings = reviewer.of_new_cluster();
+    }
     if !findings.is_empty() {
         return Review { findings, ..Review::default() };
     }
@@ -210,7 +215,7 @@ struct Reviewer<'a> {
 }
 
 impl Reviewer<'_> {
-    /// Finds data that a new cluster must not replace. Any other advice about these hosts would be misleading.
+    /// Finds data that a new cluster must not replace.
     fn of_new_cluster(&self) -> Vec<Finding> {
         let Self { plan, hosts, .. } = self;
         let Some(new) = plan.new_cluster() else { return Vec::new() };
@@ -427,5 +432,7 @@ mod tests;
 mod tls_tests;
 #[cfg(test)]
 mod trust_tests;
+#[cfg(test)]
+mod unconfigured_data_tests;
 #[cfg(test)]
 mod upgrade_tests;

@@ -18,11 +18,12 @@ mod restore;
 mod roll_back;
 mod roster;
 pub(crate) mod stopped_members;
+pub(crate) mod unconfigured_data;
 mod warnings;
 
 use std::collections::BTreeSet;
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Finding, permit};
 use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Name};
 use crate::cluster::op::Op;
@@ -59,6 +60,8 @@ pub(super) fn propose(
     draft.plan.topology.members.iter_mut().for_each(|member| member.id = None);
     // The quorum is already lost, or the operator has agreed to end it.
     draft.plan.limits = Limits { allow_outage: true, ..Limits::default() };
+
+    permit(unconfigured_data::refusals(topology, remains))?;
 
     let continued = match means {
         Means::Any { in_place: false } => half_done::continued(topology, remains),

@@ -20,7 +20,7 @@ const STAKES: [(Stake, &str); 5] = [
     // Writes are discarded, the wrong data may be used or wiped, or a second cluster may form.
     (
         Stake::Data,
-        "W0338 W0340 W0346 W0348 W0480 W0481 W0482 W0486 W0488 W0489 W0490 W0491 W0498 W0513 W0544 W0790",
+        "W0338 W0340 W0346 W0348 W0480 W0481 W0482 W0486 W0488 W0489 W0490 W0491 W0498 W0513 W0544 W0735 W0790",
     ),
     // Writes stop, in this cluster or in another one.
     (Stake::Outage, "W0143 W0302 W0361 W0383 W0492 W0561 W0571 W0574 W0743 W0792"),

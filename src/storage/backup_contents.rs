@@ -155,6 +155,7 @@ pub(super) fn state(database: &BoltDatabase) -> StoredState {
     StoredState {
         cluster_version: version.and_then(|text| String::from_utf8(text).ok()?.parse().ok()),
         db_size: Some(Size(database.size())),
+        keys: None,
         has_alarm: !database.keys(b"alarm").is_empty(),
         is_downgrading: downgrade.get("enabled") == Some(&true.into()),
     }

@@ -9,9 +9,11 @@ use std::path::Path;
 
 use super::backup_contents;
 use super::bbolt::BoltDatabase;
+use super::keyspace::keys_if_unconfigured;
 use crate::base::text::sha256;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
+use crate::evidence::default_ids::is_unconfigured;
 use crate::evidence::hosts::{History, StoredMembers};
 
 /// More than etcd's largest request. Only a damaged page claims to be longer.
@@ -82,7 +84,9 @@ impl DatabaseExcerpt {
         let mut ranges = match wanted {
             Wanted::Members => of_members(),
             Wanted::History => {
-                [of_members(), database.ranges_of(&[b"auth"]), database.ranges_to(b"key", None)]
+                let is_counted = is_unconfigured(&database.members());
+                let buckets: &[&[u8]] = if is_counted { &[b"auth", b"key"] } else { &[b"auth"] };
+                [of_members(), database.ranges_of(buckets), database.ranges_to(b"key", None)]
                     .concat()
             }
             Wanted::Write(write) => {
@@ -112,6 +116,7 @@ impl DatabaseExcerpt {
         let auth = |key| database.get(b"auth", key).filter(|_| is_read);
         Some(History {
             revision: is_read.then(|| backup_contents::revision(&database)),
+            keys: if is_read { keys_if_unconfigured(&database) } else { None },
             auth_revision: auth(b"authRevision")
                 .and_then(|it| it.try_into().ok())
                 .map(u64::from_be_bytes),

@@ -17,6 +17,7 @@ use std::num::NonZeroU32;
 use super::backup_contents::{compacted_revision, revision};
 use super::bbolt::BoltDatabase;
 use super::protobuf::{fields, number};
+use crate::evidence::default_ids::is_unconfigured;
 use crate::evidence::keyspace::{Keyspace, NamedUsage, Usage};
 
 use prefixes::PrefixTree;
@@ -59,8 +60,17 @@ pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::R
 
 /// How many keys exist. Up to 3.5, `etcdutl snapshot status` counts all their revisions instead.
 pub(crate) fn count_keys(file: &File) -> io::Result<u64> {
+    keys_in(&BoltDatabase::from_file(file)?)
+}
+
+/// Counts the keys of an unconfigured etcd, so that the operator can tell whether anyone has used it.
+pub(super) fn keys_if_unconfigured(database: &BoltDatabase) -> Option<u64> {
+    if is_unconfigured(&database.members()) { keys_in(database).ok() } else { None }
+}
+
+fn keys_in(database: &BoltDatabase) -> io::Result<u64> {
     let (mut seen, mut keys) = (ByHash::default(), 0);
-    BoltDatabase::from_file(file)?.visit(b"key", |revision, entry| {
+    database.visit(b"key", |revision, entry| {
         let Some(entry) = Revision::new(revision, entry) else { return };
         seen.entry(entry.key_hash()).or_insert_with(|| keys += u64::from(!entry.is_deletion));
     })?;

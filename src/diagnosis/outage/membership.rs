@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use super::{Fault, Outage, Place};
-use crate::base::finding::Finding;
+use crate::evidence::default_ids;
+use crate::base::finding::{Finding, code};
 use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::base::url::{Scheme, Url, Urls};
@@ -63,6 +64,10 @@ impl Outage<'_> {
                     restored.source()
                 ),
             )
+        } else if facts.data.is_unconfigured()
+            && (cluster != ours || anchor.is_some_and(|it| !it.is_same_place_as(place.site)))
+        {
+            (other_cluster, default_ids::describe(facts.data.key_count()))
         } else if cluster != ours {
             (other_cluster, format!("cluster {cluster}, and its peers have {ours}"))
         } else if anchor.is_some_and(|anchor| place.site.is_of_other_cluster_than(anchor)) {
@@ -184,6 +189,26 @@ impl Outage<'_> {
         let is_for_us = first_members(facts).iter().any(is_known);
         (has_failed && place.member.is_none() && facts.data.owner.is_none() && is_for_us)
             .then(|| place.at_host(&format!("etcd tries to join as `{own}`, which no member has")))
+    }
+
+    /// Reports a member that ignores the peers in its settings, because etcd first ran before it was configured.
+    pub(super) fn never_clustered(&self) -> Option<Finding> {
+        let [member] = &self.members[..] else { return None };
+        let place = self.places.iter().find(|place| place.serves())?;
+        let (facts, _) = place.seen?;
+        let (own, _) = place.own_urls()?;
+        let peers: Urls = first_members(facts).into_iter().filter(|url| !own.contains(url) && !url.is_localhost()).collect();
+        if !default_ids::has_default_identity(member) || peers.is_empty() {
+            return None;
+        }
+
+        let message = format!("{member} is a cluster of its own, although its settings list other members");
+        Finding::problem(code::NEVER_CLUSTERED, message)
+            .detail(place.at_host(&format!("`ETCD_INITIAL_CLUSTER` also has `{peers}`")))
+            .detail(format!("the member list has only `{}`", member.peer_urls))
+            .detail("etcd first ran unconfigured, and ignores that setting once it has data")
+            .help("choose the host whose data to keep, and let the others join it: `etcdplan explain W0735`")
+            .into()
     }
 
     /// An even number of voters is rarely meant, and the host that would tell why was not read.

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Finding, code};
+use crate::base::help::Hint;
 use crate::base::json::is_default;
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, MemberId};
@@ -197,6 +198,18 @@ pub(crate) struct DataDirectory {
 }
 
 impl DataDirectory {
+    /// Returns the command that renames this data and its WAL, by adding a suffix.
+    pub(crate) fn rename_hint(&self, suffix: &str) -> Hint {
+        let folders = [format!("{}/member", self.path)].into_iter().chain(self.wal_dir.clone());
+        let renames = folders.map(|folder| {
+            let folder = folder.trim_end_matches('/');
+            // An earlier repair may have left a folder of that name.
+            let paths = shell_words::join([folder, &format!("{folder}-{suffix}")]);
+            format!("sudo mv -T --backup=numbered {paths}")
+        });
+        Hint::new("rename the data").run_on_host(renames.collect::<Vec<_>>().join(" && "))
+    }
+
     /// The cluster of the newest folder that a recovery has renamed, from the names and the times of their WALs.
     pub(crate) fn newest_renamed<'n, T: Ord>(
         folders: impl Iterator<Item = (T, &'n str)>,
@@ -234,6 +247,9 @@ impl From<FirstEntry> for (u64, u32) {
 pub(crate) struct History {
     /// Absent if the database changed while it was read. A database without writes has revision 1.
     pub revision: Option<u64>,
+    /// The number of keys. Only a small database of an unconfigured etcd is counted.
+    #[serde(skip_serializing_if = "is_default")]
+    pub keys: Option<u64>,
     /// Grows with each change of a user or a role, which has no revision of its own. It begins at 1.
     #[serde(skip_serializing_if = "is_default")]
     pub auth_revision: Option<u64>,

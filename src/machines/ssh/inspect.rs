@@ -1,5 +1,6 @@
 //! Reads the data directory of a member by running `etcdplan inspect` on its host.
 
+use crate::evidence::default_ids::{DEFAULT_IDS, rename_hints};
 use crate::base::finding::Finding;
 use crate::cluster::survey::DiskState;
 use crate::evidence::databases::{QUOTA, quota_setting};
@@ -32,6 +33,9 @@ impl SshDriver {
         let Some(found) = self.read_data(job, &probed).await? else {
             return Ok(Inspected::Empty);
         };
+        if probed.facts.data.owner == Some(DEFAULT_IDS) {
+            states.rename_hints.insert(name(), rename_hints(probed.host(), &probed.facts));
+        }
         let quota = probed.facts.settings().and_then(|values| quota_setting(values.get(QUOTA)));
         states.quotas.extend(quota.map(|quota| (name(), quota)));
         let (disk, own) = (&found.disk, job.entry.as_ref().map(|entry| &entry.peer_urls));

@@ -5,6 +5,7 @@ use crate::base::help::{Hint, Verb};
 use crate::cluster::member::ClusterId;
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
 use crate::cluster::survey::DiskState;
+use crate::evidence::default_ids::{CLEAR_THE_HOST, is_unconfigured, obstruction};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts::{DataState, HostFacts, Sites};
 use crate::plan::Plan;
@@ -62,6 +63,9 @@ pub fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
             entry,
             format!("the host has renamed data of cluster {}", found.disk.cluster),
         )),
+        Some(Some(found)) if is_unconfigured(found.disk.current_list()) => {
+            Some(obstruction(entry.address(), found.database.keys, vec![CLEAR_THE_HOST.into()]))
+        }
         Some(Some(found)) => of_cluster(plan, entry, found.disk.cluster),
     };
     remains
@@ -104,5 +108,5 @@ fn has_data(entry: &MemberSpec, evidence: String) -> Finding {
     )
     .detail(evidence)
     .help(Hint::when("to bring that cluster back").run(Verb::Recover))
-    .help("if nobody needs that data: stop its etcd, and move the data out of the data directory")
+    .help(CLEAR_THE_HOST)
 }

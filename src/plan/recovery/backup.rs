@@ -3,7 +3,9 @@
 
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint};
+use crate::cluster::observation::LiveMember;
 use crate::cluster::survey::ListedMember;
+use crate::evidence::default_ids::{has_default_identity, is_described_by};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::recovery::roster::Roster;
 
@@ -22,7 +24,15 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
         .chain(on_disks.map(|member| (Some(member.id), &member.peer_urls)))
         .collect();
     let is_own = |member: &ListedMember| {
-        own.iter().any(|(id, urls)| *id == Some(member.id) || urls.shares_any(&member.peer_urls))
+        // Every unconfigured etcd has this id and peer URL. The backups of some releases have nothing else.
+        let member = &LiveMember::from(member);
+        let is_lookalike = has_default_identity(member)
+            && member.name.is_some()
+            && !topology.members.iter().any(|entry| is_described_by(member, entry));
+        !is_lookalike
+            && own
+                .iter()
+                .any(|(id, urls)| *id == Some(member.id) || urls.shares_any(&member.peer_urls))
     };
     // A backup that lists nobody shows nothing, which is no reason to prolong an outage. The plan warns of it.
     if backup.members.iter().any(is_own) || (backup.members.is_empty() && !is_roll_back) {

@@ -272,6 +272,7 @@ fn inspection(data: &Data, state: DiskState) -> Inspection {
         database: StoredState {
             cluster_version: format!("3.{}.0", replica.version).parse().ok(),
             db_size: Some(Size(data.file_size)),
+            keys: None,
             has_alarm: replica.has_alarm,
             is_downgrading: replica.downgrade.is_some(),
         },

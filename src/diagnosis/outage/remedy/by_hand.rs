@@ -39,14 +39,6 @@ fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
         Cause::Removed | Cause::OldData => "removed",
         _ => "of-another-cluster",
     };
-    let folders =
-        [format!("{}/member", facts.data.path)].into_iter().chain(facts.data.wal_dir.clone());
-    let renames = folders.map(|folder| {
-        let folder = folder.trim_end_matches('/');
-        // An earlier repair may have left a folder of that name.
-        let paths = shell_words::join([folder, &format!("{folder}-{suffix}")]);
-        format!("sudo mv -T --backup=numbered {paths}")
-    });
-    let rename = Hint::new("rename the data").run_on_host(renames.collect::<Vec<_>>().join(" && "));
+    let rename = facts.data.rename_hint(suffix);
     [stop].into_iter().chain(fault.needs_rename.then_some(rename)).map(Text::from).collect()
 }

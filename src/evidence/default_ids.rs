@@ -1,0 +1,82 @@
+//! Recognizes the identity of an unconfigured etcd, such as the one that Debian's package starts.
+//!
+//! etcd derives its ids from its first peer URL and token, so every unconfigured etcd has the same ones. It keeps them when
+//! it is configured later. Matching default ids therefore prove nothing, and data with these ids may still be in real use.
+
+use crate::base::finding::{Finding, code};
+use crate::base::help::Hint;
+use crate::base::text::Text;
+use crate::base::url::Urls;
+use crate::cluster::member::{ClusterId, MemberId};
+use crate::cluster::observation::LiveMember;
+use crate::cluster::survey::ListedMember;
+use crate::evidence::hosts::{DataDirectory, HostFacts, Owner};
+use crate::topology::MemberSpec;
+
+pub(crate) const DEFAULT_IDS: Owner =
+    Owner { member: MemberId(0x8e9e_05c5_2164_694d), cluster: ClusterId(0xcdf8_1819_4e3a_8c32) };
+
+/// The hint for a driver that does not know a host's unit and paths.
+pub(crate) const CLEAR_THE_HOST: &str =
+    "if nobody needs that data: stop its etcd, and move the data out of the data directory";
+
+/// Whether a member list is still that of an unconfigured etcd: one member, with the default id and peer URL.
+pub(crate) fn is_unconfigured(members: &[ListedMember]) -> bool {
+    matches!(members, [only] if has_default_identity(&only.into()))
+}
+
+/// Whether a member has the default id and peer URL.
+pub(crate) fn has_default_identity(member: &LiveMember) -> bool {
+    member.id == DEFAULT_IDS.member && member.peer_urls.first_host() == "localhost"
+}
+
+/// Whether an entry describes a member by more than the defaults that all unconfigured members share.
+pub(crate) fn is_described_by(member: &LiveMember, entry: &MemberSpec) -> bool {
+    let shares_real_url =
+        |own: &Urls, other: &Urls| own.iter().any(|url| !url.is_localhost() && other.contains(url));
+    member.name.as_ref() == Some(&entry.name)
+        || shares_real_url(&member.peer_urls, &entry.peer_urls)
+        || shares_real_url(&member.client_urls, &entry.client_urls)
+}
+
+impl DataDirectory {
+    /// Whether this is the data of an unconfigured etcd. A new one may not have listed itself in its database yet.
+    pub(crate) fn is_unconfigured(&self) -> bool {
+        self.owner == Some(DEFAULT_IDS)
+            && self.history.iter().all(|it| it.members.is_empty() || is_unconfigured(&it.members))
+    }
+
+    /// The number of keys, which is counted only for such data.
+    pub(crate) fn key_count(&self) -> Option<u64> {
+        self.history.as_ref()?.keys
+    }
+}
+
+/// Describes whose data this is: "an unconfigured etcd, with 0 keys".
+pub(crate) fn describe(keys: Option<u64>) -> String {
+    match keys {
+        Some(1) => "an unconfigured etcd, with 1 key".to_owned(),
+        Some(keys) => format!("an unconfigured etcd, with {keys} keys"),
+        None => "an unconfigured etcd, whose keys were not counted".to_owned(),
+    }
+}
+
+/// Refuses to put a member where an unconfigured etcd has its data. `remedy` comes from [`rename_hints`].
+pub(crate) fn obstruction(host: &str, keys: Option<u64>, remedy: Vec<Text>) -> Finding {
+    let message = format!("`{host}` has the data of {}", describe(keys));
+    Finding { help: remedy, ..Finding::refusal(code::UNCONFIGURED_DATA, message) }.detail(
+        "installing the package starts such an etcd; all of them have the same member and cluster id",
+    )
+}
+
+/// Returns the commands that stop an unconfigured etcd and rename its data.
+pub(crate) fn rename_hints(host: &str, facts: &HostFacts) -> Vec<Text> {
+    let mut stop = match facts.supervisor.starter() {
+        Some(starter) => starter.how_to_disable(),
+        None => Hint::new("stop etcd").on_host(),
+    };
+    stop.conditions.push("if nobody needs that data".to_owned());
+
+    let rename = facts.data.rename_hint("unconfigured").next();
+    [stop, rename].map(|hint| hint.at(format!("`{host}`")).into()).into()
+}

@@ -1,0 +1,46 @@
+//! Refuses to start a member on a host where an unconfigured etcd has its data.
+
+use crate::base::finding::Finding;
+use crate::cluster::member::Health;
+use crate::evidence::default_ids::{DEFAULT_IDS, obstruction, rename_hints};
+use crate::evidence::hosts::{DataDirectory, Site};
+use crate::plan::job::Job;
+use crate::plan::preflight::{Reviewer, moves};
+
+impl Reviewer<'_> {
+    /// Returns a refusal for each such host. A recovery has inspected the disks, and judges them itself.
+    pub(super) fn of_unconfigured_data(&self) -> Vec<Finding> {
+        if self.plan.is_recovery() {
+            return Vec::new();
+        }
+
+        let mut refusals = Vec::new();
+        for start in self.jobs.iter().filter(|job| job.starts()) {
+            let Some(site) = self.hosts.of_job(start) else { continue };
+            let Ok(facts) = site.facts() else { continue };
+            if facts.data.is_unconfigured() && !self.may_be_own_data(start, site, &facts.data) {
+                let remedy = rename_hints(&site.host, facts);
+                refusals.push(obstruction(&site.host, facts.data.key_count(), remedy));
+            }
+        }
+        refusals
+    }
+
+    /// Whether this cluster began as an unconfigured etcd, and the data may be that of its first member.
+    fn may_be_own_data(&self, start: &Job, site: &Site, data: &DataDirectory) -> bool {
+        let cluster = &self.plan.base;
+        let Some(first) = cluster.member(DEFAULT_IDS.member) else { return false };
+        let home = self.hosts.of_member(first.id);
+
+        if home.is_some_and(|home| home.is_same_place_as(site)) {
+            // Its host was reinstalled if the data knows nothing of the members that serve.
+            let knows_no_peer = data.history.as_ref().is_some_and(|it| it.members.len() == 1);
+            let others_serve = cluster.standing().has_quorum() && first.health != Health::Healthy;
+            return !(knows_no_peer && others_serve);
+        }
+
+        // An interrupted move may have copied the data here.
+        moves::moved(self.plan, &start.member) == Some(first)
+            && home.and_then(Site::data).is_none_or(|own| own.first_entry == data.first_entry)
+    }
+}
