@@ -3,6 +3,7 @@
 //! A finding with the severity of an error needs action. A warning is worth knowing: a healthy cluster may have one.
 //! Each gives the measured number, the limit with its source, and the next command.
 
+mod client_settings;
 mod cpu;
 mod differing_settings;
 mod elections;
@@ -28,6 +29,7 @@ use crate::base::help::{Hint, Subject};
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 
+pub(crate) use client_settings::client_setting_notes;
 pub use growing_wal::large_wal;
 pub(crate) use harmful_settings::add_setting_problems;
 pub(crate) use load::{read_limit, read_severity};

@@ -7,8 +7,8 @@ use futures_util::future::{OptionFuture, join};
 use tokio::fs::File;
 use tokio::time::Instant;
 
-use crate::base::finding::code::NEVER_CLUSTERED;
 use crate::base::amount::{Size, date, seconds};
+use crate::base::finding::code::NEVER_CLUSTERED;
 use crate::base::finding::{Finding, Severity};
 use crate::base::json;
 use crate::base::text::Text;
@@ -20,7 +20,9 @@ use crate::cli::progress::{BAR, bar};
 use crate::cli::{Exit, activity, block_on, unfinished};
 use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
-use crate::diagnosis::{add_setting_problems, large_wal, unserved_connections};
+use crate::diagnosis::{
+    add_setting_problems, client_setting_notes, large_wal, unserved_connections,
+};
 use crate::etcd::{Cluster, backup_source, with_needed_role};
 use crate::evidence::examination::Examination;
 use crate::evidence::keyspace::Keyspace;
@@ -162,12 +164,9 @@ async fn measure(
     }
     judge_certificates(&mut status, &seen);
     // The snapshot comes after the window, because it loads a disk and the network.
-    let keys = if args.no_keys {
-        Err("`--no-keys` is set".into())
-    } else if is_outage && args.format == DoctorFormat::Text && !args.verbose {
-        Err("a member is down, and a snapshot would load the others".into())
-    } else {
-        read_keys(cluster, &live).await
+    let keys = match reason_to_skip_keys(args, is_outage) {
+        Some(reason) => Err(reason.into()),
+        None => read_keys(cluster, &live).await,
     };
     match keys {
         Ok(keys) => seen.set_keyspace(keys),
@@ -195,6 +194,9 @@ async fn measure(
     apply.overrule(&mut verdict);
     add_setting_problems(&mut seen, &examined.evidence, topology);
     verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
+    let is_compared =
+        |name: &str| seen.members.iter().all(|it| it.settings.shared.contains_key(name));
+    verdict.risks.extend(client_setting_notes(&live, &examined.evidence.sites(), is_compared));
     // A script that has never asked for the hosts keeps its exit code while all members serve one cluster.
     for risk in &mut verdict.risks {
         if !args.login.hosts && risk.code != NEVER_CLUSTERED {
@@ -208,6 +210,16 @@ async fn measure(
     checkup.check_advice(&examined.topology, &examined.request, &status);
     checkup.add_unfinished(&apply);
     Ok(checkup)
+}
+
+fn reason_to_skip_keys(args: &Doctor, is_outage: bool) -> Option<&'static str> {
+    if args.no_keys {
+        Some("`--no-keys` is set")
+    } else if is_outage && args.format == DoctorFormat::Text && !args.verbose {
+        Some("a member is down, and a snapshot would load the others")
+    } else {
+        None
+    }
 }
 
 /// The member whose clock is furthest ahead is the first to reject a certificate.

@@ -49,7 +49,10 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
 }
 
 /// `values` has each value with the name of its member.
-fn difference(what: &str, values: impl Iterator<Item = (String, String)>) -> Option<Finding> {
+pub(super) fn difference(
+    what: &str,
+    values: impl Iterator<Item = (String, String)>,
+) -> Option<Finding> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for (value, member) in values {
         groups.entry(value).or_default().push(member);

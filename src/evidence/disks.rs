@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
+use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::cluster::survey::{Disk, DiskState};
 use crate::evidence::hosts::ApiServer;
@@ -39,6 +40,8 @@ pub(crate) struct HostStates {
     pub settings: BTreeMap<Name, HostSettings>,
     /// For each host with the default ids: the commands that clear it for a different member.
     pub rename_hints: BTreeMap<Name, Vec<Text>>,
+    /// The version of the binary that each stopped member's unit would start.
+    pub installed: BTreeMap<Name, Version>,
     /// The API server on the host of each member.
     pub api_servers: BTreeMap<Name, ApiServer>,
     /// The members whose hosts can run no static pod before `kubeadm join`.

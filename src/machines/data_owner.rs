@@ -41,6 +41,8 @@ pub(super) fn collect(
         all.hosts.cut_off.extend(states.cut_off);
         all.hosts.settings.extend(states.settings);
         all.hosts.crashing.extend(states.crashing);
+        all.hosts.installed.extend(states.installed);
+        all.hosts.rename_hints.extend(states.rename_hints);
         all.hosts.quotas.extend(states.quotas);
         all.hosts.api_servers.extend(states.api_servers);
         all.hosts.awaiting_kubeadm.extend(states.awaiting_kubeadm);

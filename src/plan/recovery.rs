@@ -88,6 +88,7 @@ pub(super) fn propose(
         }
         Means::Any { in_place } => match restart::quorum(&roster, |_| true) {
             Some(members) if survey.backup.is_none() => {
+                let members = restart::without_unfit_binaries(&roster, members)?;
                 restart::propose(draft, &roster, &members, |_| true)?
             }
             _ => restore::propose(draft, &roster, serving, continued, in_place)?,
@@ -97,7 +98,12 @@ pub(super) fn propose(
         proposal.warnings.extend(half_done::start_warning(remains, &proposal.steps));
     }
     proposal.warnings.extend(backup::check(&roster, remains)?);
-    if let Some(refusal) = warnings::unfit_version(topology, remains) {
+
+    // If the binaries themselves were checked, `cluster.version` does not matter.
+    let starts_checked_binaries = proposal.steps.iter().all(|step| {
+        step.op().starts() && remains.hosts.installed.contains_key(&step.action.member)
+    });
+    if !starts_checked_binaries && let Some(refusal) = warnings::unfit_version(topology, remains) {
         return Err(refusal.into());
     }
     proposal.warnings.extend(who_was_a_member(&roster));

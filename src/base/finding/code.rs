@@ -87,14 +87,22 @@ pub(crate) const NEXT_START_FAILS: &str = "W0520";
 /// A member has other settings than the file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// A host differs from the file, or will not start its member as it runs now.
-pub(crate) const HOST_DRIFT: [&str; 5] =
-    [IGNORED_SETTING, FORCED_AT_NEXT_START, OTHER_SETTINGS, PENDING_SETTINGS, NEXT_START_FAILS];
+pub(crate) const HOST_DRIFT: [&str; 6] = [
+    IGNORED_SETTING,
+    FORCED_AT_NEXT_START,
+    OTHER_SETTINGS,
+    PENDING_SETTINGS,
+    NEXT_START_FAILS,
+    OTHER_BINARY,
+];
 /// The next run of kubespray may undo the plan.
 pub(crate) const UNDONE_BY_KUBESPRAY: &str = "W0582";
 /// The data of an unconfigured etcd is where a member must go.
 pub(crate) const UNCONFIGURED_DATA: &str = "E0548";
 /// An etcd that first ran unconfigured ignores the members in its settings.
 pub(crate) const NEVER_CLUSTERED: &str = "W0735";
+/// The installed etcd is not `cluster.version`.
+pub(crate) const OTHER_BINARY: &str = "W0529";
 /// A certificate is not for the client URL.
 pub(crate) const CLIENT_NAME: &str = "W0519";
 /// An alarm keeps etcd from writing one of etcdplan's keys.

@@ -8,7 +8,7 @@ use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::diagnosis::listed;
 use crate::evidence::hosts::{Reach, unchecked};
-use crate::plan::start_obstacles::{Cause, Obstacle, Occasion, WAL_KIB};
+use crate::plan::start_obstacles::{Cause, Obstacle, Occasion, WAL_KIB, check_next_version};
 
 /// On a large disk, this is room enough: etcd advises against larger databases.
 const AMPLE_KIB: u64 = 8 << 20;
@@ -28,7 +28,9 @@ impl Outage<'_> {
             }
             let Some(member) = self.on_host(place).filter(|_| place.runs()) else { continue };
             let lacking = member.lack_of_room();
-            for obstacle in member.obstacles_to_a_boot() {
+            for obstacle in
+                member.obstacles_to_a_boot().into_iter().chain(self.installed_version(place))
+            {
                 match obstacle.cause {
                     Cause::FullDisk if lacking.is_some() => {}
                     Cause::Network if has_crash_loop => {}
@@ -64,6 +66,15 @@ impl Outage<'_> {
             findings.push(finding);
         }
         findings
+    }
+
+    fn installed_version(&self, place: &Place<'_>) -> Option<Obstacle> {
+        let ((facts, _), member) = (place.seen?, place.member.as_ref()?);
+        let finding =
+            check_next_version(&place.site.host, facts, member, self.live?, self.file.topology)?;
+        // Without a file, nobody has pinned a version.
+        (self.file.exists || finding.code != code::OTHER_BINARY)
+            .then_some(Obstacle { cause: Cause::Program, finding })
     }
 
     /// A tunnel ends on the member's own host, and so passes no firewall. One that shuts all peers out is on purpose.

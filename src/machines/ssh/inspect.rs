@@ -1,9 +1,9 @@
 //! Reads the data directory of a member by running `etcdplan inspect` on its host.
 
-use crate::evidence::default_ids::{DEFAULT_IDS, rename_hints};
 use crate::base::finding::Finding;
 use crate::cluster::survey::DiskState;
 use crate::evidence::databases::{QUOTA, quota_setting};
+use crate::evidence::default_ids::{DEFAULT_IDS, rename_hints};
 use crate::evidence::disks::HostStates;
 use crate::evidence::hosts::DataState;
 use crate::evidence::v2::Inspection;
@@ -35,6 +35,11 @@ impl SshDriver {
         };
         if probed.facts.data.owner == Some(DEFAULT_IDS) {
             states.rename_hints.insert(name(), rename_hints(probed.host(), &probed.facts));
+        }
+        if found.disk.state == DiskState::Stopped || probed.facts.may_crash_again() {
+            states
+                .installed
+                .extend(probed.installed_version().await?.map(|version| (name(), version)));
         }
         let quota = probed.facts.settings().and_then(|values| quota_setting(values.get(QUOTA)));
         states.quotas.extend(quota.map(|quota| (name(), quota)));

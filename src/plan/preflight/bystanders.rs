@@ -37,6 +37,7 @@ impl Reviewer<'_> {
             let Some(entry) = entry else { continue };
             if jobs().next().is_none() && live.health.may_run() {
                 findings.extend(self.of_next_boot(entry, live, site, facts));
+                findings.extend(self.of_installed_version(live, site, facts));
             }
             findings.extend(facts.lacks_etcdutl(&site.host));
             if !facts.awaits_kubeadm {
@@ -108,6 +109,27 @@ impl Reviewer<'_> {
                 && !matches!(obstacle.cause, Cause::Network | Cause::Names | Cause::Unsupported)
         });
         found.map(|obstacle| as_warning(code::NEXT_START_FAILS, obstacle.finding)).collect()
+    }
+
+    /// Warns of a binary that was replaced under a running member. In a refused upgrade, the refusal says more.
+    fn of_installed_version(
+        &self,
+        live: &LiveMember,
+        site: &Site,
+        facts: &HostFacts,
+    ) -> Option<Finding> {
+        let plan = self.plan;
+        let finding = start_obstacles::check_next_version(
+            &site.host,
+            facts,
+            live,
+            &plan.base,
+            &plan.topology,
+        )?;
+        if finding.code != code::OTHER_BINARY {
+            return Some(as_warning(code::NEXT_START_FAILS, finding));
+        }
+        (!plan.is_refused()).then_some(finding)
     }
 
     fn of_drift(&self, entry: &MemberSpec, facts: &HostFacts, is_started: bool) -> Vec<Finding> {

@@ -33,15 +33,26 @@ fn a_removed_flag_is_refused_and_a_removed_variable_is_told() {
         let mut bed = upgrade(bed, "3.6.16");
         store_flag(&mut bed, "ETCD_ENABLE_V2", "false");
         store_flag(&mut bed, "ETCD_EXPERIMENTAL_MEMORY_MLOCK", "true");
-        bed.store(2, "ETCD_PROXY", "off");
+        bed.store(2, "ETCD_EXPERIMENTAL_ENABLE_V2V3", "/v2");
         bed.store(3, "ETCD_V2_DEPRECATION", "not-yet");
         assert_eq!(codes(&bed), ["E0526", "E0526", "W0526"], "{}", bed.findings());
-        for name in ["ETCD_ENABLE_V2", "ETCD_PROXY", "ETCD_V2_DEPRECATION"] {
+        for name in ["ETCD_ENABLE_V2", "ETCD_EXPERIMENTAL_ENABLE_V2V3", "ETCD_V2_DEPRECATION"] {
             bed.assert_finds(&format!("`{name}: \"\"`"));
             bed.ask_for(name, "");
         }
         assert_eq!(codes(&bed), [""; 0]);
     }
+}
+
+#[test]
+fn a_proxy_setting_matters_only_as_a_flag() {
+    let mut bed = upgrade(Bed::new("m1 m2 m3"), "3.6.16");
+    bed.store(2, "ETCD_PROXY", "off");
+    store_flag(&mut bed, "ETCD_PROXY", "off");
+    bed.assert_finds("remove that flag on the host");
+
+    bed.store(1, "ETCD_PROXY", "");
+    assert_eq!(codes(&bed), [""; 0]);
 }
 
 #[test]
@@ -135,4 +146,22 @@ fn an_older_patch_lacks_flags_and_an_older_minor_version_lacks_gates() {
     bed.store(1, "ETCD_FEATURE_GATES", "InitialCorruptCheck=true");
     bed.store(2, "ETCD_FEATURE_GATES", "InitialCorruptCheck=true,PriorityRequest=false");
     assert_eq!(codes(&bed), ["E0526"], "{}", bed.findings());
+}
+
+#[test]
+fn a_binary_that_was_replaced_under_a_running_member_is_named() {
+    let with_installed = |version: &str| {
+        let mut bed = Bed::new("m1 m2 m3");
+        bed.live.version = "3.5.0".parse().ok();
+        bed.topology.cluster.version = "3.5.30".parse().ok();
+        bed.host(2).readiness.version = version.parse().ok();
+        bed
+    };
+
+    assert_eq!(with_installed("3.5.30").findings(), "");
+    with_installed("3.5.16")
+        .assert_finds("etcd 3.5.16 is installed, but `cluster.version` is 3.5.30");
+    with_installed("3.4.23").assert_finds(
+        "W0520: `10.0.0.2`: etcd 3.4.23 is installed, which cannot open data of etcd 3.5",
+    );
 }

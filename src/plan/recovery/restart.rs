@@ -60,6 +60,23 @@ pub(super) fn propose(
     Ok(Proposal { purpose: Purpose::Recovery, steps: one_by_one(steps), warnings })
 }
 
+/// Drops the members whose etcd cannot open their data from a quorum. Refuses if the others cannot safely elect a leader.
+pub(super) fn without_unfit_binaries<'r>(
+    roster: &'r Roster<'_>,
+    members: Vec<&'r RosterEntry<'r>>,
+) -> Result<Vec<&'r RosterEntry<'r>>, Vec<Finding>> {
+    let refusals: Vec<_> = members.iter().filter_map(|entry| roster.unfit_binary(entry)).collect();
+    if refusals.is_empty() {
+        return Ok(members);
+    }
+
+    let can_start = |entry: &&RosterEntry<'_>| {
+        members.iter().any(|member| member.name == entry.name)
+            && roster.unfit_binary(entry).is_none()
+    };
+    quorum(roster, can_start).ok_or(refusals)
+}
+
 /// The members that can run on their existing data, in start order; `None` if they would elect no leader.
 pub(super) fn quorum<'r>(
     roster: &'r Roster<'_>,

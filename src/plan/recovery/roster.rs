@@ -12,6 +12,7 @@ use crate::evidence::disks::HostStates;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::own_name;
 use crate::plan::diff::pair::{Pairing, fits, pair};
+use crate::plan::start_obstacles::cannot_open;
 use crate::topology::{MemberSpec, Topology};
 
 /// Every member that the file or any disk lists.
@@ -63,6 +64,16 @@ impl<'a> Roster<'a> {
         self.accepts_foreign_backup
             && self.topology.cluster.id.is_none()
             && self.members.iter().all(|entry| entry.listed.is_none() && entry.disk.is_none())
+    }
+
+    /// Returns the refusal for a member whose installed etcd cannot open its data.
+    pub(super) fn unfit_binary(&self, entry: &RosterEntry<'_>) -> Option<Finding> {
+        let database = self.remains.databases.get(&entry.name)?;
+        if database.is_downgrading || entry.runs() {
+            return None;
+        }
+        let installed = *self.hosts.installed.get(&entry.name)?;
+        cannot_open(entry.spec?.address(), installed, database.cluster_version?)
     }
 
     /// Whether a member has begun again on an empty disk: its log has only the entries that a bootstrap writes. It votes

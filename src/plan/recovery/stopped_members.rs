@@ -91,6 +91,7 @@ pub(super) fn propose(
     let is_named = |entry: &&RosterEntry<'_>| named.contains(&entry.name);
     let may_take_part = |entry: &&RosterEntry<'_>| entry.runs() || is_named(entry);
     let members = restart::quorum(roster, may_take_part).ok_or_else(|| too_few(roster))?;
+    let members = restart::without_unfit_binaries(roster, members)?;
     let mut proposal = restart::propose(draft, roster, &members, may_take_part)?;
     permit(proposal.steps.iter().filter_map(|step| goes_too_far(step, roster)).collect())?;
 

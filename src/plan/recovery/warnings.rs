@@ -113,6 +113,10 @@ pub(super) fn who_is_left_out(
             |flag: Option<Flag>| Hint::when("when the cluster is back").run(Verb::Plan.with(flag));
         let replace = then(Some(Flag::replace(name)));
         let is_later = Some(disk.log.end()) > farthest;
+        if let Some(unfit) = roster.unfit_binary(entry) {
+            let warning = because("its etcd cannot open its data").with_causes([unfit]);
+            return Some(warning.help(then(Some(Flag::restart(name)))));
+        }
         Some(match disk.flaw {
             Some(_) => because("its data is damaged").help(replace),
             None if entry.is_lost => because("you named it with `--lost`").help(replace),

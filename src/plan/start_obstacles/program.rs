@@ -2,10 +2,13 @@
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
+use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::config::{Key, Removed};
 use crate::evidence::hosts::{Readiness, Supervisor, Unit, image_version};
 use crate::plan::host_settings::{is_flag, is_same_image};
+use crate::plan::job::JobKind;
+use crate::plan::start_obstacles::installed_version::differs_from_pin;
 use crate::plan::start_obstacles::{Occasion, Start, as_warning};
 use crate::safety::known_bugs_of_target;
 
@@ -133,6 +136,19 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
     };
     let (planned, member) = (planned_version(start), &start.job.member);
     let runs = start.members.iter().filter_map(|member| member.version).min();
+
+    // `cluster.version` must not prolong an outage.
+    let ends_outage = planned.is_none()
+        && !start.job.is_new()
+        && start.job.kind == JobKind::Change
+        && start.members.iter().all(|member| member.health != Health::Healthy);
+    if ends_outage
+        && let Some(pinned) = start.topology.cluster.version
+        && runs.unwrap_or(pinned).is_beside(installed)
+    {
+        return Vec::from_iter(differs_from_pin(start.host(), installed, pinned));
+    }
+
     // A start that is no upgrade runs whatever is installed. That version must not skip a minor version, nor be a later
     // minor version than `cluster.version`.
     let needed_instead = |installed: Version| {

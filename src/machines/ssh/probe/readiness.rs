@@ -274,7 +274,7 @@ fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String
     paths
 }
 
-fn account(facts: &HostFacts, own: Option<&Installation>) -> String {
+pub(super) fn account(facts: &HostFacts, own: Option<&Installation>) -> String {
     let user = facts
         .supervisor
         .container()
@@ -337,7 +337,7 @@ fn mentions(own: Option<&Installation>) -> Option<String> {
 }
 
 /// A pod's image cannot be asked, so its tag has to do.
-fn installed(answer: &Answer, image_of_pod: Option<&String>) -> Option<Version> {
+pub(super) fn installed(answer: &Answer, image_of_pod: Option<&String>) -> Option<Version> {
     let printed =
         answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
     let of_image = image_of_pod.and_then(|image| image_version(image));

@@ -7,6 +7,7 @@ use crate::evidence::hosts::Reach;
 use crate::machines::script::UNLIMITED;
 use crate::machines::ssh::probe::Probed;
 use crate::machines::ssh::probe::installation::Installation;
+use crate::machines::ssh::probe::readiness;
 use crate::machines::ssh::probe::readiness::reached;
 use crate::machines::ssh::probe::session::{Answer, question};
 
@@ -48,6 +49,20 @@ impl Probed<'_> {
     pub(in crate::machines::ssh) fn is_supervised(&self) -> bool {
         self.facts.supervisor.owns_data()
             && self.found.installation.as_ref().is_some_and(Installation::is_in_use)
+    }
+
+    /// Asks the binary of a plain unit for its version.
+    pub(in crate::machines::ssh) async fn installed_version(
+        &self,
+    ) -> Result<Option<Version>, Finding> {
+        // If the settings were not understood, the program may be a wrapper that starts etcd with any arguments.
+        let program = self.facts.supervisor.plain_unit().and_then(|unit| unit.program.as_ref());
+        let (Some(program), Some(_)) = (program, &self.facts.stored) else { return Ok(None) };
+
+        let account = readiness::account(&self.facts, self.found.installation.as_ref());
+        let answers =
+            self.inventory.session.ask(&[account, question("version", [program])]).await?;
+        Ok(answers.last().and_then(|answer| readiness::installed(answer, None)))
     }
 
     /// The etcdplan that this command has uploaded, if the host still has it.
