@@ -39,6 +39,7 @@ use bbolt::BoltDatabase;
 use member_list::{MembersById, RaftSnapshot};
 use wal::Wal;
 
+pub(crate) use archive_formats::KUBESPRAY_SNAPSHOT;
 pub use backup::read_backup;
 pub(crate) use backup::{disable_authentication, members_in_database};
 pub(crate) use backup_contents::{Contents, contents};

@@ -1,8 +1,8 @@
 //! The compression and archive formats of backups. A format is detected by content, not by file name.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
-use std::path::Path;
+use std::io::{self, Read, Seek as _, Write};
+use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
 use zip::ZipArchive;
@@ -39,8 +39,12 @@ pub(super) enum UnpackError {
 #[derive(Default)]
 struct ArchiveListing {
     names: Vec<String>,
-    databases: usize,
+    /// The names of those that are databases.
+    databases: Vec<PathBuf>,
 }
+
+/// The backup in one of kubespray's backup directories. Before etcd 3.6, `member/` beside it is a v2 copy without v3 keys.
+pub(crate) const KUBESPRAY_SNAPSHOT: &str = "snapshot.db";
 
 /// How many bytes are needed to detect a format: one tar header.
 const HEAD: u64 = 512;
@@ -65,15 +69,16 @@ impl ArchiveFormat {
     }
 
     pub(super) fn is_built_in(self) -> bool {
-        matches!(self, Self::Gzip | Self::Zip)
+        matches!(self, Self::Gzip | Self::Zip | Self::Tar)
     }
 
     /// Writes the one database that the file holds.
-    pub(super) fn unpack(self, file: File, out: &mut impl Write) -> Result<(), UnpackError> {
+    pub(super) fn unpack(self, file: File, out: &mut File) -> Result<(), UnpackError> {
         match self {
             Self::Gzip => gunzip(file, out),
             Self::Zip => unzip(file, out),
-            Self::Tar | Self::Xz | Self::Zstd | Self::Bzip2 => Err(UnpackError::Unsupported),
+            Self::Tar => untar(file, out),
+            Self::Xz | Self::Zstd | Self::Bzip2 => Err(UnpackError::Unsupported),
         }
     }
 
@@ -143,22 +148,27 @@ fn not_one_backup(path: &Path, format: ArchiveFormat, names: &[String]) -> Findi
         .details(names.iter().take(SHOWN).map(|name| format!("it has `{name}`")))
         .details((more > 0).then(|| format!("and {more} more")))
         .help(format.help(path));
-    if names.iter().any(|name| is_log(name)) {
+    let has_snapshot = names.iter().any(|name| Path::new(name).ends_with(KUBESPRAY_SNAPSHOT));
+    if !has_snapshot && names.iter().any(|name| is_log(name)) {
         return finding.help("then make a backup of that data: `etcdplan salvage DIR -o FILE`");
     }
     finding
 }
 
-fn gunzip(file: File, out: &mut impl Write) -> Result<(), UnpackError> {
+fn gunzip(file: File, out: &mut File) -> Result<(), UnpackError> {
     let mut content = MultiGzDecoder::new(file);
     let head = head(&mut content).map_err(UnpackError::Read)?;
-    let mut content = head.as_slice().chain(content);
+    let content = head.as_slice().chain(content);
     if BoltDatabase::begins(&head) {
         return copy(content, out);
     }
     if ArchiveFormat::from_head(&head) != Some(ArchiveFormat::Tar) {
         return Err(UnpackError::NoDatabase);
     }
+    untar(content, out)
+}
+
+fn untar(mut content: impl Read, out: &mut File) -> Result<(), UnpackError> {
     let mut listing = ArchiveListing::default();
     for entry in tar::Archive::new(&mut content).entries().map_err(UnpackError::Read)? {
         let entry = entry.map_err(UnpackError::Read)?;
@@ -172,7 +182,7 @@ fn gunzip(file: File, out: &mut impl Write) -> Result<(), UnpackError> {
     listing.end(ArchiveFormat::Tar)
 }
 
-fn unzip(file: File, out: &mut impl Write) -> Result<(), UnpackError> {
+fn unzip(file: File, out: &mut File) -> Result<(), UnpackError> {
     let unread = |error| UnpackError::Read(io::Error::other(error));
     let mut archive = ZipArchive::new(file).map_err(unread)?;
     let mut listing = ArchiveListing::default();
@@ -186,31 +196,46 @@ fn unzip(file: File, out: &mut impl Write) -> Result<(), UnpackError> {
 }
 
 impl ArchiveListing {
-    /// Records a file, and writes it to `out` if it is the first database. An archive may contain other files:
+    /// Records a file, and writes it to `out` if it may be the backup. An archive may contain other files:
     /// RKE adds the state of its cluster.
     fn take(
         &mut self,
         name: String,
         mut content: impl Read,
-        out: &mut impl Write,
+        out: &mut File,
     ) -> Result<(), UnpackError> {
+        let path = PathBuf::from(&name);
         self.names.push(name);
         let head = head(&mut content).map_err(UnpackError::Read)?;
         if !BoltDatabase::begins(&head) {
             return Ok(());
         }
-        self.databases += 1;
-        if self.databases == 1 { copy(head.as_slice().chain(content), out) } else { Ok(()) }
+
+        if self.databases.iter().all(|earlier| is_v2_copy_of(earlier, &path)) {
+            out.set_len(0).and_then(|()| out.rewind()).map_err(UnpackError::Write)?;
+            copy(head.as_slice().chain(content), out)?;
+        }
+        self.databases.push(path);
+        Ok(())
     }
 
     /// Checks that the archive held exactly one backup. The database of a data directory does not count,
     /// because the latest writes are only in its WAL.
     fn end(self, format: ArchiveFormat) -> Result<(), UnpackError> {
-        if self.databases == 1 && !self.names.iter().any(|name| is_log(name)) {
+        let is_one_backup = match &self.databases[..] {
+            [_] => !self.names.iter().any(|name| is_log(name)),
+            [one, other] => is_v2_copy_of(one, other) || is_v2_copy_of(other, one),
+            _ => false,
+        };
+        if is_one_backup {
             return Ok(());
         }
         Err(UnpackError::NotOneBackup(format, self.names))
     }
+}
+
+fn is_v2_copy_of(database: &Path, snapshot: &Path) -> bool {
+    snapshot.ends_with(KUBESPRAY_SNAPSHOT) && database == snapshot.with_file_name("member/snap/db")
 }
 
 fn is_log(name: &str) -> bool {

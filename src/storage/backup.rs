@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Write as _};
 use std::path::Path;
 use std::thread;
 
@@ -33,7 +33,7 @@ impl UnpackedBackup {
             scope.spawn(|| is_whole = database.as_ref().is_ok_and(BoltDatabase::is_whole));
             Digests::read(&file).map_err(unreadable(path))
         })?;
-        // `etcdctl snapshot save` appends a digest to the pages of the database. `salvage` does not.
+        // `etcdctl snapshot save` appends a digest to the pages of the database.
         if size % 512 != 0 && !digests.is_at_end {
             return Err(broken(path, "its digest is wrong"));
         }
@@ -41,6 +41,7 @@ impl UnpackedBackup {
         if !is_whole {
             return Err(broken(path, "a page of it is damaged"));
         }
+        check_is_restorable(&database, path)?;
         Ok(Backup {
             path: path.display().to_string(),
             sha256: digests.of_all,
@@ -91,6 +92,25 @@ pub(crate) fn members_in_database(data_dir: &Path) -> io::Result<Vec<ListedMembe
     Ok(BoltDatabase::open(&data_dir.join("member/snap/db"))?.members())
 }
 
+/// Refuses a database without the bucket for keys, on which a restore fails. `etcdctl backup` writes such a database.
+pub(super) fn check_is_restorable(database: &BoltDatabase, path: &Path) -> Result<(), Finding> {
+    if database.bucket_names().iter().any(|name| name == b"key") {
+        return Ok(());
+    }
+
+    let message = format!("`{}` has no v3 keys, and etcd cannot restore it", path.display());
+    Err(Finding::refusal("E0479", message)
+        .detail("it may be a v2 backup, or the database of a different program")
+        .help("use a snapshot instead, such as `snapshot.db` in a backup directory of kubespray"))
+}
+
+/// Appends the digest with which etcd ends a snapshot.
+pub(super) fn append_digest(database: &Path) -> io::Result<()> {
+    let mut file = File::options().read(true).append(true).open(database)?;
+    let sum = digest(&file)?.finalize();
+    file.write_all(&sum)
+}
+
 pub(super) fn broken(path: &Path, reason: impl Display) -> Finding {
     Finding::refusal("E0475", format!("`{}` is not a valid backup: {reason}", path.display()))
         .help("take another backup, or copy this one again")
@@ -104,10 +124,10 @@ struct Digests {
 }
 
 impl Digests {
-    fn read(mut file: &File) -> io::Result<Self> {
+    fn read(file: &File) -> io::Result<Self> {
         let mut sum = digest(file.take(file.metadata()?.len().saturating_sub(32)))?;
         let mut trailer = Vec::new();
-        file.by_ref().take(32).read_to_end(&mut trailer)?;
+        file.take(32).read_to_end(&mut trailer)?;
         let is_at_end = *sum.clone().finalize() == *trailer;
         sum.update(trailer);
         let of_all = sum.finalize().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::backup::broken;
+use super::backup::{broken, check_is_restorable};
 use super::bbolt::BoltDatabase;
 use super::protobuf::{number, part, parts};
 use super::unpacked_backup::UnpackedBackup;
@@ -33,6 +33,7 @@ const CORRUPT: u64 = 2;
 pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     let file = UnpackedBackup::open(path)?;
     let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;
+    check_is_restorable(&database, path)?;
     let size = Size(file.path().metadata().map_err(|error| broken(path, error))?.len());
     let StoredState { cluster_version: version, is_downgrading, .. } = state(&database);
     let has_authentication =

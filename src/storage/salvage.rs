@@ -16,6 +16,7 @@ use tokio::process::Command;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::backup::{append_digest, check_is_restorable};
 use super::bbolt::BoltDatabase;
 use super::replay_point::SharedPoint;
 use super::wal::Wal;
@@ -136,7 +137,12 @@ impl Replay<'_> {
         if let Ok(early) = early {
             early.await.map_err(io::Error::other).and_then(|synced| synced).map_err(unwritten)?;
         }
+        check_is_restorable(&BoltDatabase::open(&database).map_err(unwritten)?, self.data_dir)?;
         BoltDatabase::clear_alarms(&database).map_err(unwritten)?;
+        // The digest must not vouch for damaged data. A restore that follows at once would only be slowed down.
+        if disk.flaw.is_none() && !self.may_link {
+            append_digest(&database).map_err(unwritten)?;
+        }
         File::open(&database).and_then(|opened| opened.sync_all()).map_err(unwritten)?;
         fs::rename(&database, file).map_err(unwritten)?;
         Ok(found)

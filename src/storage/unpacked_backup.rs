@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf, absolute};
 
-use super::archive_formats::{ArchiveFormat, UnpackError};
+use super::archive_formats::{ArchiveFormat, KUBESPRAY_SNAPSHOT, UnpackError};
 use super::scratch::PrivateFolder;
 use super::unreadable;
 use crate::base::finding::Finding;
@@ -25,9 +25,11 @@ struct UnpackedCopy {
 }
 
 impl UnpackedBackup {
-    /// Unpacks gzip, zip and tar in gzip, and refuses the other known formats. Any other file is used as it is.
-    /// Blocks until the file is unpacked.
+    /// Unpacks gzip, zip and tar, and refuses the other known formats. Any other file is used as it is.
+    /// A directory stands for its `snapshot.db`. Blocks until the file is unpacked.
     pub(crate) fn open(path: &Path) -> Result<Self, Finding> {
+        let snapshot = path.join(KUBESPRAY_SNAPSHOT);
+        let path = if snapshot.is_file() { &snapshot } else { path };
         let source = path.to_owned();
         let Some(format) = detect_format(path)? else { return Ok(Self { source, copy: None }) };
         // Unpack beside the backup, whose disk is the most likely to have room. `/tmp` is often in memory.

@@ -11,7 +11,7 @@ use crate::base::finding::Finding;
 use crate::cli::backup::parsed_name::{NamedCluster, NamedTime, ParsedName};
 use crate::cli::file::unreadable;
 use crate::report::code;
-use crate::storage::entries;
+use crate::storage::{KUBESPRAY_SNAPSHOT, entries};
 
 /// By how many seconds the clock of the machine that took a backup may be ahead.
 const CLOCK_SKEW: i64 = 3600;
@@ -31,6 +31,10 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
         return Ok(vec![BackupFile::new(path)]);
     }
     let mut paths = entries(path).map_err(|error| unreadable(path, &error))?;
+    if paths.iter().all(|path| parse_name(path).is_none()) {
+        // kubespray writes each backup into a directory of its own.
+        paths = paths.iter().map(|folder| folder.join(KUBESPRAY_SNAPSHOT)).collect();
+    }
     // A link such as `latest.db` would count as a cluster of its own. A broken link stays, so that it fails.
     let folder = path.canonicalize().map_err(|error| unreadable(path, &error))?;
     let is_listed = |file: PathBuf| file.parent() == Some(&folder) && parse_name(&file).is_some();
@@ -65,6 +69,13 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
 }
 
 fn parse_name(path: &Path) -> Option<ParsedName> {
+    // kubespray puts the date into the name of the directory: `etcd-2026-11-28_04:15:00/snapshot.db`.
+    if path.ends_with(KUBESPRAY_SNAPSHOT)
+        && let Some(folder) = path.parent().and_then(Path::file_name).and_then(|name| name.to_str())
+        && folder.starts_with("etcd-20")
+    {
+        return ParsedName::parse(&format!("{folder}.db"));
+    }
     ParsedName::parse(&path.file_name()?.to_string_lossy())
 }
 
