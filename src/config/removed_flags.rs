@@ -169,15 +169,21 @@ impl Removed {
         let flag = key.flag()?;
         let setting = self.value.map_or_else(|| flag.clone(), |value| format!("{flag}={value}"));
         let has_it = |runs: Version| added.map_or(runs.minor < *minor, |added| has(added, runs));
+        // `host.env` must not name these, and they have no effect on a member that has data.
+        let is_reserved = flag.starts_with("proxy") || flag.starts_with("discovery");
         let finding = if is_flag || self.value.is_some() {
             let message =
                 format!("{owner} has `--{setting}`, with which etcd {etcd} does not start");
             Finding::refusal("E0526", message)
-        } else if runs.is_some_and(has_it) {
+        } else if runs.is_some_and(has_it) && !is_reserved {
             Finding::warning("W0526", format!("{owner} has `{key}`, which etcd {etcd} ignores"))
         } else {
             return None;
         };
+        if is_reserved {
+            return Some(finding.help("remove that flag on the host"));
+        }
+
         let mut finding = finding.help(format!("remove it in `host.env`: `{key}: \"\"`"));
         for successor in &self.successors {
             finding =

@@ -50,13 +50,27 @@ fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<Renaming<'f>> 
     if has_own_help && first.severity != Severity::Warning {
         return None;
     }
+    let member =
+        if first.severity == Severity::Warning { member_after_host(first, other) } else { None };
     let is_renamed = |(first, other): (&Text, &Text)| {
         let pairs = first.words().zip(other.words());
         first.words().count() == other.words().count()
-            && pairs.into_iter().all(|(one, two)| one == two || (one, two) == (old, new))
+            && pairs.into_iter().all(|(one, two)| {
+                one == two || (one, two) == (old, new) || Some((one, two)) == member
+            })
     };
     (is_name(new, &other.message) && lines(first).zip(lines(other)).all(is_renamed))
         .then_some(Renaming { old, new })
+}
+
+/// Returns the members of two messages such as "`10.0.0.1`: m1 has ...", which name a host and then its member.
+fn member_after_host<'f>(first: &'f Finding, other: &'f Finding) -> Option<(&'f str, &'f str)> {
+    let member = |finding: &'f Finding| {
+        let (mut words, mut code) = (finding.message.words(), finding.message.code_spans());
+        let begins_with_host = words.next() == code.next();
+        words.next().filter(|word| begins_with_host && code.next() != Some(word))
+    };
+    member(first).zip(member(other))
 }
 
 /// A name is the subject of the message, or is marked as code. A number or a version is no name.
@@ -91,6 +105,16 @@ mod tests {
         assert_eq!(merged(&["m1 is dead", "m1 is dead"]), ["E0209: m1 is dead"]);
         assert_eq!(merged(&["m1 is dead", "m1 is behind"]).len(), 2);
         assert_eq!(merged(&["`h1` lacks `a`", "`h2` lacks `a`", "`h1` lacks `b`"]).len(), 2);
+    }
+
+    #[test]
+    fn a_warning_may_name_both_a_host_and_its_member() {
+        let count = |messages: [&str; 2]| {
+            without_repeats(&messages.map(|it| Finding::warning("W0526", it))).len()
+        };
+        assert_eq!(count(["`h1`: m1 has `A`", "`h2`: m2 has `A`"]), 1);
+        assert_eq!(count(["`h1`: m1 has `A`", "`h2`: m2 has `B`"]), 2);
+        assert_eq!(count(["`h1`: `a` is missing", "`h2`: `b` is missing"]), 2);
     }
 
     #[test]
