@@ -224,6 +224,7 @@ pub trait Etcd: Clock + Sized {
     fn cause_raft_snapshots(
         &self,
         members: &[LiveMember],
+        on_progress: impl FnMut(usize),
     ) -> impl Future<Output = Result<usize, Finding>>;
 
     /// Reads keys with their values. Without a quorum, a member answers from its own data. The error is etcd's message.

@@ -13,6 +13,9 @@ pub trait Operator {
     /// Shows how far a copy of a member's data is, up to ten times a second.
     fn show_copy(&mut self, _progress: &CopyProgress) {}
 
+    /// Shows how many log entries have been appended to cause a raft snapshot.
+    fn show_appended(&mut self, _entries: usize) {}
+
     /// Asks whether the last script shown has been run. Also false if there is no operator to ask.
     fn confirm(&mut self) -> impl Future<Output = bool>;
 

@@ -172,6 +172,11 @@ impl Operator for ProgressView {
         }
     }
 
+    fn show_appended(&mut self, entries: usize) {
+        let step = if self.seen == 0 { "first" } else { "next" };
+        activity::retitle(format!("Preparing the {step} step: {entries} log entries appended"));
+    }
+
     fn show_copy(&mut self, progress: &CopyProgress) {
         let since = *self.began.get_or_insert_with(Instant::now);
         if self.console.can_redraw {

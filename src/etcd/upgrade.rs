@@ -64,13 +64,14 @@ impl Cluster {
     }
 
     /// Makes each of these members write a raft snapshot, so that no member replays the current log again.
-    /// Returns how many entries were appended for that.
+    /// Returns how many entries were appended for that, and passes the count so far to `on_progress`.
     ///
     /// etcd has no call for this, but takes a snapshot after `--snapshot-count` entries. So this function
     /// appends entries that change nothing. It is safe to interrupt at any time.
     pub(crate) async fn cause_raft_snapshots(
         &self,
         members: &[LiveMember],
+        mut on_progress: impl FnMut(usize),
     ) -> Result<usize, Finding> {
         let mut appended = self.append_entries(KEPT_ENTRIES).await?;
         let mut waiting = Vec::new();
@@ -78,6 +79,7 @@ impl Cluster {
             waiting.push((member, self.raft_snapshots(member).await));
         }
         while !waiting.is_empty() {
+            on_progress(appended);
             if appended > 3 * DEFAULT_SNAPSHOT_COUNT {
                 let names: Vec<_> = waiting.iter().map(|(member, _)| member.to_string()).collect();
                 return Err(no_snapshot(&format!(

@@ -64,7 +64,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.show_and_journal(format!(
             "appending empty log entries until there is a raft snapshot on {names}"
         ))?;
-        let entries = self.etcd.cause_raft_snapshots(members).await?;
+        let on_progress = |entries| self.operator.show_appended(entries);
+        let entries = self.etcd.cause_raft_snapshots(members, on_progress).await?;
         self.show(format!("appended {entries} entries"));
         Ok(())
     }

@@ -195,8 +195,12 @@ impl Etcd for Cluster {
         self.room_runs_out(live).await
     }
 
-    async fn cause_raft_snapshots(&self, members: &[LiveMember]) -> Result<usize, Finding> {
-        self.cause_raft_snapshots(members).await
+    async fn cause_raft_snapshots(
+        &self,
+        members: &[LiveMember],
+        on_progress: impl FnMut(usize),
+    ) -> Result<usize, Finding> {
+        self.cause_raft_snapshots(members, on_progress).await
     }
 
     async fn read_keys(

@@ -355,7 +355,11 @@ impl Etcd for Client {
         std::future::pending().await
     }
 
-    async fn cause_raft_snapshots(&self, _: &[LiveMember]) -> Result<usize, Finding> {
+    async fn cause_raft_snapshots(
+        &self,
+        _: &[LiveMember],
+        _: impl FnMut(usize),
+    ) -> Result<usize, Finding> {
         Ok(0)
     }
 
