@@ -145,7 +145,11 @@ impl HostSource<'_> {
             || Observation { members: self.route.listed.clone(), ..Observation::default() };
         let mut known = live.cloned().or_else(stored).unwrap_or_else(listed);
         let own = self.route.own.clone().filter(|own| {
-            !known.members.is_empty()
+            // With the same id and name, it is a listed member whose host has a new address.
+            let is_readdressed =
+                live.is_none() && known.member(own.id).is_some_and(|it| it.name == own.name);
+            !is_readdressed
+                && !known.members.is_empty()
                 && known.members.iter().all(|member| !member.peer_urls.shares_host(&own.peer_urls))
         });
         known.members.extend(own);

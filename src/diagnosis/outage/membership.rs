@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use super::{Fault, Outage, Place};
-use crate::evidence::default_ids;
 use crate::base::finding::{Finding, code};
 use crate::base::help::Hint;
 use crate::base::text::Text;
-use crate::base::url::{Scheme, Url, Urls};
+use crate::base::url::{Scheme, Url, Urls, is_localhost};
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
 use crate::config::Key;
+use crate::evidence::default_ids;
 use crate::evidence::hosts::{
     DataDirectory, HostFacts, Owner, RunState, StoredMembers, advertised_client_urls,
 };
@@ -28,8 +28,10 @@ impl Outage<'_> {
             self.not_added(place, facts)?
         } else if place.is_unstarted() && facts.data.owner.is_none() {
             Fault::new(Cause::NotJoined, Vec::new())
+        } else if self.members.len() > 1 {
+            return place.other_address().or_else(|| self.new_subnet(place));
         } else {
-            return place.other_address().filter(|_| self.members.len() > 1);
+            return None;
         };
         let mut is_explained = true;
         if let Some(member) = place.member.as_ref().filter(|_| place.is_unstarted()) {
@@ -96,6 +98,28 @@ impl Outage<'_> {
             || place.member.iter().any(|own| own.id != member && !place.is_unstarted())
             || (!self.has_quorum() && self.may_have_own_writes(place));
         Some(Fault { needs_rename, ..Fault::new(cause, vec![evidence]) })
+    }
+
+    /// Explains an outage in which most hosts have lost the address that both their settings and the member list have.
+    fn new_subnet(&self, place: &Place<'_>) -> Option<Fault> {
+        let moved = self.places.iter().filter_map(Place::urls_at_new_address).count();
+        if self.has_quorum() || 2 * moved <= self.members.len() {
+            return None;
+        }
+
+        let (peers, clients) = place.urls_at_new_address()?;
+        let member = place.member.as_ref()?;
+        let (old, new) = (member.peer_urls.first_host(), peers.first_host());
+        let evidence = vec![
+            place.at_host(&format!(
+                "the host no longer has `{old}`; its new address seems to be `{new}`"
+            )),
+            "if the old addresses can come back, restore them instead, and run this again".into(),
+        ];
+        Some(
+            Fault::new(Cause::OtherAddress, evidence)
+                .repaired_by(place.readdress_hint(member, &peers, &clients)),
+        )
     }
 
     fn most_have_their_data(&self) -> bool {
@@ -197,12 +221,16 @@ impl Outage<'_> {
         let place = self.places.iter().find(|place| place.serves())?;
         let (facts, _) = place.seen?;
         let (own, _) = place.own_urls()?;
-        let peers: Urls = first_members(facts).into_iter().filter(|url| !own.contains(url) && !url.is_localhost()).collect();
+        let peers: Urls = first_members(facts)
+            .into_iter()
+            .filter(|url| !own.contains(url) && !url.is_localhost())
+            .collect();
         if !default_ids::has_default_identity(member) || peers.is_empty() {
             return None;
         }
 
-        let message = format!("{member} is a cluster of its own, although its settings list other members");
+        let message =
+            format!("{member} is a cluster of its own, although its settings list other members");
         Finding::problem(code::NEVER_CLUSTERED, message)
             .detail(place.at_host(&format!("`ETCD_INITIAL_CLUSTER` also has `{peers}`")))
             .detail(format!("the member list has only `{}`", member.peer_urls))
@@ -286,6 +314,36 @@ impl Place<'_> {
         Some((urls(&settings, &Key::PEER_URLS), advertised_client_urls(&settings)))
     }
 
+    /// If the host has lost the address on which its member listens, returns the member's URLs at the most similar one.
+    pub(super) fn urls_at_new_address(&self) -> Option<(Urls, Urls)> {
+        let (facts, _) = self.seen?;
+        let (peers, clients) = self.own_urls()?;
+        let old = peers.first_host();
+        let listeners = urls(&facts.settings()?, &Key::LISTEN_PEER_URLS);
+        if facts.data.owner.is_none()
+            || facts.machine.has_address(old)
+            || !listeners.shares_host(&peers)
+        {
+            return None;
+        }
+
+        let addresses = facts.machine.addresses.values().flatten();
+        let usable = addresses.filter(|it| {
+            !is_localhost(it) && !it.starts_with("fe80") && it.contains(':') == old.contains(':')
+        });
+        let new = usable.max_by_key(|address| {
+            let shared_prefix = address.chars().zip(old.chars()).take_while(|(a, b)| a == b);
+            (**address == self.site.host, shared_prefix.count())
+        })?;
+
+        let moved = |urls: &Urls| {
+            urls.iter()
+                .map(|url| if url.host() == old { url.on_host(new) } else { url.clone() })
+                .collect()
+        };
+        Some((moved(&peers), moved(&clients)))
+    }
+
     /// `member update` had a typo, or was left out when the host got another address. A restore without flags lists its
     /// member at localhost.
     fn other_address(&self) -> Option<Fault> {
@@ -305,17 +363,18 @@ impl Place<'_> {
         let evidence =
             format!("its settings have `{own}`, but its peers look for it at `{listed}`");
         let fault = Fault::new(Cause::OtherAddress, vec![self.at_host(&evidence)]);
-        let is_new = !clients.is_empty() && clients != member.client_urls;
+        Some(fault.repaired_by(self.readdress_hint(member, &own, &clients)))
+    }
+
+    /// Says how to give the member these URLs in the topology file.
+    fn readdress_hint(&self, member: &LiveMember, peers: &Urls, clients: &Urls) -> Hint {
+        let is_new = !clients.is_empty() && *clients != member.client_urls;
         let clients = if is_new { format!(" the client URL `{clients}`,") } else { String::new() };
         let name = &self.name;
-        Some(
-            fault.repaired_by(
-                Hint::new(format!(
-                    "give {name} in `members` the peer URL `{own}`,{clients} and `data: inPlace`"
-                ))
-                .edits_file(),
-            ),
-        )
+        Hint::new(format!(
+            "give {name} in `members` the peer URL `{peers}`,{clients} and `data: inPlace`"
+        ))
+        .edits_file()
     }
 
     pub(super) fn is_unstarted(&self) -> bool {

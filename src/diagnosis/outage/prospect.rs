@@ -223,9 +223,10 @@ impl Prospect {
             self.damaged.extend(place.site.entry.clone());
         }
         let is_own = |entry: &&mut MemberSpec| Some(&entry.name) == place.site.entry.as_ref();
-        let moved = place.own_urls().filter(|_| fault.cause == Cause::OtherAddress);
-        if let Some((entry, (peers, clients))) =
-            self.topology.members.iter_mut().find(is_own).zip(moved)
+        let moved = place.urls_at_new_address().or_else(|| place.own_urls());
+        if fault.cause == Cause::OtherAddress
+            && let Some((entry, (peers, clients))) =
+                self.topology.members.iter_mut().find(is_own).zip(moved)
         {
             (entry.peer_urls, entry.data) = (peers, DataPolicy::InPlace);
             if !clients.is_empty() {
