@@ -16,7 +16,7 @@ forge_begin() {
     read -r request && read -r request_commit && read -r request_target && read -r previous_commit &&
       read -r queue_branch && read -r queue_base
   } < <(jq --raw-output '(.pull_request | .number, .head.sha, .base.ref), .before,
-    (.merge_group | (.head_ref | ltrimstr("refs/heads/")), .base_sha) | . // ""' "$GITHUB_EVENT_PATH")
+    (.merge_group | (.head_ref // "" | ltrimstr("refs/heads/")), .base_sha) | . // ""' "$GITHUB_EVENT_PATH")
   commit=$GITHUB_SHA
   is_merge_queue=
   if [[ $queue_branch =~ /pr-([0-9]+)-[0-9a-f]+$ ]]; then is_merge_queue=yes request=${BASH_REMATCH[1]}; fi
