@@ -39,6 +39,9 @@ const LOSES_WRITES_ALONE: &[Range<Version>] = &[v(4, 0)..v(4, 21), v(5, 0)..v(5,
 /// crash raises the advised release, but is not worth a warning.
 const HOST_CRASH_FIXES: [Version; 3] = [v(5, 35), v(6, 15), v(7, 2)];
 
+/// The last release of 3.4. It includes the RBAC fix of 3.4.44 (etcd pull request 21688).
+const LAST_OF_3_4: Version = v(4, 45);
+
 impl Trigger {
     fn is_met_by(&self, case: &Case<'_>) -> bool {
         match self {
@@ -214,7 +217,7 @@ pub(crate) fn of_target(version: Version) -> Option<Finding> {
 /// The release that fixes one bug often has another.
 pub(crate) fn advised_release(version: Version) -> Version {
     let fixes = KNOWN_BUGS.iter().flat_map(|bug| bug.versions).map(|range| range.end);
-    let fixes = fixes.chain(HOST_CRASH_FIXES);
+    let fixes = fixes.chain(HOST_CRASH_FIXES).chain([LAST_OF_3_4]);
     fixes.filter(|fix| fix.without_patch() == version.without_patch()).fold(version, Version::max)
 }
 
@@ -259,7 +262,7 @@ mod tests {
         };
         assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.35"))));
         assert_eq!(found(v(5, 3)), Some((Severity::Warning, upgrade("3.5.35"))));
-        assert_eq!(found(v(4, 19)), Some((Severity::Warning, upgrade("3.4.43"))));
+        assert_eq!(found(v(4, 19)), Some((Severity::Warning, upgrade("3.4.45"))));
         assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.15"))));
         assert_eq!([v(4, 43), v(5, 29), v(6, 10)].map(found), [None, None, None]);
 
