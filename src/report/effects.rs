@@ -11,7 +11,7 @@ use crate::plan::document::Document;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::Purpose;
 use crate::report::{Depth, Reader, alternatives, code, host_effects, settings};
-use crate::topology::Hook;
+use crate::topology::{DriverKind, Hook};
 
 struct Effect {
     /// What a later step says in place of the same words.
@@ -108,7 +108,9 @@ impl<'p> Effects<'p> {
         }));
         if self.may_rename_removed_data(step) {
             let words = "renames any data left by a removed member to `member.removed-ID`";
-            effects.push(Effect::new("renames old data", words));
+            let footnote = (plan.topology.driver.kind == DriverKind::Process)
+                .then_some("If a new member finds a removed member's data, that data is renamed.");
+            effects.push(Effect { footnote, ..Effect::new("renames any old data", words) });
         }
         // Only a plain unit is restarted.
         if plan.may_restart_learner(step)

@@ -183,15 +183,19 @@ pub(super) fn not_compared(plan: &Document, reader: Reader) -> Option<Text> {
     } else {
         "The hosts were not read."
     };
+    // The `process` driver has no hosts.
+    let unread = if topology.driver.kind == DriverKind::Process { "" } else { unread };
+
     let has_quota = plan.findings.iter().any(|finding| finding.code == OTHER_QUOTA);
     let others = if has_quota { "Other settings" } else { "Settings" };
-    Some(match plan.settings_base() {
+    let note = match plan.settings_base() {
         Some(_) if has_settings => {
-            format!("The settings are those that were last applied. {unread}").into()
+            format!("The settings are those that were last applied. {unread}")
         }
         None if has_settings && !topology.driver.capabilities().probes_hosts => {
-            format!("{unread} {others} were not compared: `policy.syncSettings` does that.").into()
+            format!("{unread} {others} were not compared: `policy.syncSettings` does that.")
         }
-        _ => unread.into(),
-    })
+        _ => unread.to_owned(),
+    };
+    (!note.is_empty()).then(|| note.trim().into())
 }
