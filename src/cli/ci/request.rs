@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
 
 use crate::base::finding::{Finding, code};
 use crate::base::text::sha256;
@@ -12,6 +13,7 @@ use crate::cli::ci::forecast::Forecast;
 use crate::cli::ci::job::{Job, Posted};
 use crate::cli::ci::reviews::position_of;
 use crate::cli::console::Console;
+use crate::cli::file::unreadable;
 use crate::cli::fleet::{FileNames, Fleet};
 use crate::cli::plan::{self, OneFile};
 use crate::report::rollout::{alert, spans};
@@ -39,7 +41,8 @@ impl Planned<'_> {
 pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
     let number =
         job.request.ok_or_else(|| Finding::error(code::USAGE, "the event has no pull request"))?;
-    let fleet = Fleet::in_order(&args.file, args.recursive);
+    let fleet =
+        check_paths_exist(&args.file).and_then(|()| Fleet::in_order(&args.file, args.recursive));
     let planned = fleet
         .as_ref()
         .map_err(|why| why.clone().into())
@@ -67,6 +70,16 @@ pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit
         job.summarize(words);
     }
     Ok(objection.filter(|_| planned.exit == Exit::Done).map_or(planned.exit, |(_, exit)| exit))
+}
+
+/// Refuses a path in the job's `files` that is gone. Git drops a directory along with its last file.
+fn check_paths_exist(paths: &[PathBuf]) -> Result<(), Finding> {
+    let Some(path) = paths.iter().find(|path| !path.exists() && !is_yaml(path)) else {
+        return Ok(());
+    };
+    Err(unreadable(path, &"it does not exist")
+        .detail("if this pull request deletes the last file there, the workflows must no longer name that directory")
+        .help("correct the job's `files`"))
 }
 
 /// The other clusters are planned too, because the run after the merge also applies what still waits for them.
