@@ -91,7 +91,7 @@ impl Reader<'_> {
         if self.says(&["correct the cause", "in its log", "etcd's log", "fix the cause"]) {
             let hosts = self.world().hosts.iter().filter(|(_, host)| host.last_words.is_some());
             all.extend(hosts.filter_map(|(number, _)| self.etcd_that_starts(*number)));
-            if all.is_empty() && !self.says(&["again", "`--restart"]) {
+            if all.is_empty() && !self.says(&["again", "--restart"]) {
                 return Err(NothingToDo);
             }
         }
