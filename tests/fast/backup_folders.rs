@@ -122,3 +122,12 @@ fn metrics_never_replace_a_backup() {
     assert!(expect(&desk, "verify --metrics kept/*.db", 1).contains("E0004"));
     expect(&desk, "cmp good kept/a.db", 0);
 }
+
+#[test]
+fn the_newest_backup_directory_of_kubespray_is_checked() {
+    let fill =
+        "for day in 02 01; do install -D good kept/etcd-2020-01-${day}_04:00:00/snapshot.db; done";
+    let told = expect(&desk(&[]), &format!("{fill}; verify kept"), 0);
+    let checked: Vec<_> = told.lines().filter_map(|line| line.strip_prefix("kept/")).collect();
+    assert_eq!(checked, ["etcd-2020-01-02_04:00:00/snapshot.db"]);
+}

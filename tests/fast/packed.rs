@@ -80,6 +80,30 @@ fn an_archive_holds_one_backup() {
 }
 
 #[test]
+fn kubespray_backups_stand_for_their_snapshot() {
+    let snapshot = database();
+    let digest = read(&snapshot).unwrap().sha256;
+    let v2_copy = fs::read("tests/fast/data/v2-copy.db").unwrap();
+    assert_eq!(read(&v2_copy).unwrap_err().code, "E0479");
+
+    let mut files = [
+        ("b/member/snap/db", &v2_copy[..]),
+        ("b/member/wal/0-0.wal", b"log"),
+        ("b/snapshot.db", &snapshot),
+    ];
+    for _ in 0..2 {
+        for packed in [tar(&files), gzip(&tar(&files)), zip(&files)] {
+            assert_eq!(read(&packed).unwrap().sha256, digest);
+        }
+        files.reverse();
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("snapshot.db"), &snapshot).unwrap();
+    assert_eq!(read_backup(folder.path()).unwrap().sha256, digest);
+}
+
+#[test]
 fn other_formats_are_named_with_the_command_that_unpacks_them() {
     let heads = [("xz", &b"\xfd7zXZ\0"[..]), ("zstd", b"\x28\xb5\x2f\xfd"), ("bzip2", b"BZh9")];
     for (format, head) in heads {
@@ -88,7 +112,7 @@ fn other_formats_are_named_with_the_command_that_unpacks_them() {
     }
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("last night");
-    fs::write(&path, tar(&[("backup.db", &database())])).unwrap();
+    fs::write(&path, tar(&[("backup.db", &database()), ("other.db", &database())])).unwrap();
     let told = read_backup(&path).unwrap_err();
     let command = told.help[0].as_str().split('`').nth(1).unwrap();
     assert!(

@@ -56,7 +56,7 @@ fn hints(doctor: &Output) -> Vec<String> {
 }
 
 /// Returns false if the hint has neither a command nor an exact edit.
-fn take_step(hint: &str, file: &mut String) -> bool {
+pub(crate) fn take_step(hint: &str, file: &mut String) -> bool {
     let codes: Vec<_> = hint.split('`').skip(1).step_by(2).collect();
     let host = || (1..=5).find(|host| codes.contains(&&*address(*host))).expect(hint);
     let is_named = |entry: &Value| hint.split([' ', ',']).any(|word| entry["name"] == word);

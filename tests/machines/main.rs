@@ -40,6 +40,7 @@ mod moves;
 mod operator;
 mod outages;
 mod pace;
+mod packages;
 mod pods;
 mod power_cuts;
 mod reboots;
@@ -203,6 +204,25 @@ const STORIES: &[Story] = &[
         by_name: &[DEBIAN, STATIC_PODS, COMPOSE],
     },
     Story { name: "outages", run: outages::story, by_default: &[], by_name: &[DEBIAN] },
+    Story {
+        name: "fresh-package",
+        run: packages::fresh_hosts,
+        by_default: &[DEBIAN],
+        by_name: &[],
+    },
+    Story {
+        name: "older-binary",
+        run: packages::older_binary,
+        by_default: &[],
+        by_name: &[DEBIAN],
+    },
+    Story { name: "new-subnet", run: outages::new_subnet, by_default: &[], by_name: &[DEBIAN] },
+    Story {
+        name: "separate-clusters",
+        run: packages::separate_clusters,
+        by_default: &[],
+        by_name: &[DEBIAN],
+    },
     Story { name: "claims", run: claims::run, by_default: &[], by_name: &[DEBIAN] },
     Story {
         name: "two-starts",
@@ -368,6 +388,8 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
         Bed::boot_with(&folder, layout.name, Some(&upgrades::first_etcd()))
     } else if name.starts_with("downgrades::") {
         Bed::boot_with(&folder, layout.name, Some(&downgrades::first_etcd()))
+    } else if name.starts_with("older-binary::") {
+        Bed::boot_with(&folder, layout.name, Some(&support::Program::release("3.5.").path("")))
     } else if name.starts_with("certificates::") {
         Bed::boot_with(&folder, layout.name, Some(&certificates::etcd()))
     } else {

@@ -90,3 +90,28 @@ pub(super) fn portable(name: &str) -> String {
         name => name.to_owned(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_of_the_same_form_and_cluster_are_deleted() {
+        let clusters = [("eu", 1), ("eu", 2), ("eu-2", 3), ("us", 1)];
+        let all = clusters.map(|(name, id)| Names::new(Some(name), ClusterId(id)));
+        let both_forms = |names: &Names, time| [names.short(time), names.long(5, time)];
+        let (old, new) = ("2020-01-01T00:00:00Z", "2021-01-01T00:00:00Z");
+
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name| folder.path().join(name);
+        for name in all.iter().flat_map(|names| both_forms(names, old)) {
+            fs::write(path(name), "").unwrap();
+        }
+
+        for (old, new) in both_forms(&all[0], old).into_iter().zip(both_forms(&all[0], new)) {
+            let mut deleted = Vec::new();
+            all[0].prune(&path(new), 1, &mut deleted).unwrap();
+            assert_eq!(deleted, [path(old).display().to_string()]);
+        }
+    }
+}
