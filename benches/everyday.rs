@@ -4,6 +4,7 @@
 //! cargo bench --bench everyday                          # as root
 //! RTT_MS="0 150" ROUNDS=3 cargo bench --bench everyday  # with these round-trip times to the hosts
 //! MIN_HEALTHY_TIME=10s cargo bench --bench everyday     # with the default wait for canaries, which the script lacks
+//! WRITE_PAUSES=1 RTT_MS=0 cargo bench --bench everyday  # the longest write pause, instead of the duration
 //! ```
 //!
 //! `everyday.sh` has both ways of doing each job. They take turns, and their logins are timed too. There are no pass or
@@ -24,8 +25,9 @@ use std::process::Command;
 use std::time::Duration;
 use std::{env, thread};
 
+use futures_util::future::join_all;
 use support::bed::{self, Bed, cluster, writers};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use figures::spread;
 use on_hosts::shell;
@@ -34,6 +36,12 @@ const BENCHES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches");
 
 /// etcd refuses a membership change for 5 s after a member has connected.
 const SETTLING: Duration = Duration::from_secs(6);
+
+/// How long a client waits for one write. etcd silently drops those that it forwards during a leadership transfer.
+const WRITE_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// Runs a job, and measures something about it.
+type Meter = fn(&(dyn Fn() + Sync)) -> Duration;
 
 fn main() {
     match env::var("ETCDPLAN_BENCH_INSIDE").as_deref() {
@@ -63,8 +71,13 @@ fn at_each_distance() {
 
 fn measure() {
     let rounds = env::var("ROUNDS").map_or(5, |text| text.parse().unwrap());
-    for job in ["setting", "plan", "replace"] {
-        let round = |_| (time(job, "manually"), time(job, "with_etcdplan"));
+    let (jobs, meter): (&[_], Meter) = if env::var_os("WRITE_PAUSES").is_some() {
+        (&["setting", "leader"], longest_write_pause)
+    } else {
+        (&["setting", "plan", "replace"], duration)
+    };
+    for job in jobs {
+        let round = |_| (run(job, "manually", meter), run(job, "with_etcdplan", meter));
         let (mut manual, mut ours): (Vec<_>, Vec<_>) = (0..rounds).map(round).unzip();
         let median = |times: &mut [Duration]| *times.select_nth_unstable(rounds / 2).1;
         let ratio = median(&mut ours).div_duration_f64(median(&mut manual));
@@ -72,18 +85,51 @@ fn measure() {
     }
 }
 
-fn time(job: &str, way: &str) -> Duration {
+fn run(job: &str, way: &str, meter: Meter) -> Duration {
     let call = |function: &str| {
         let mut script = shell(&format!(r#""$BENCHES/everyday.sh" {function}"#));
         bed::succeed(script.env("BENCHES", BENCHES));
     };
     call(&format!("prepare {job}"));
-    if job == "replace" {
+    if ["replace", "leader"].contains(&job) {
         thread::sleep(SETTLING);
     }
-    let began = Instant::now();
-    call(&format!("{job}_{way}"));
-    let took = began.elapsed();
+    let measured = meter(&|| call(&format!("{job}_{way}")));
     call("check_and_log_out");
-    took
+    measured
+}
+
+fn duration(job: &(dyn Fn() + Sync)) -> Duration {
+    let began = Instant::now();
+    job();
+    began.elapsed()
+}
+
+/// Returns the longest wait of a client that writes every 10 ms, and switches to the next host after a failure.
+fn longest_write_pause(job: &(dyn Fn() + Sync)) -> Duration {
+    let runtime = writers::runtime();
+    let clients = runtime.block_on(join_all((1..=4).map(writers::connect)));
+    let mut clients = clients.into_iter().cycle().peekable();
+    let mut write = async || {
+        sleep(Duration::from_millis(10)).await;
+        let began = Instant::now();
+        while !matches!(
+            timeout(WRITE_TIMEOUT, clients.peek_mut().unwrap().put("key", "", None)).await,
+            Ok(Ok(_))
+        ) {
+            assert!(began.elapsed() < Duration::from_secs(60), "the cluster takes no writes");
+            clients.next();
+        }
+        began.elapsed()
+    };
+
+    // The first write includes the connection.
+    runtime.block_on(write());
+    thread::scope(|scope| {
+        let (running, mut longest) = (scope.spawn(job), Duration::ZERO);
+        while !running.is_finished() {
+            longest = longest.max(runtime.block_on(write()));
+        }
+        longest
+    })
 }

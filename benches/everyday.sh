@@ -37,10 +37,12 @@ survey() {
 prepare() {
   case $1 in
   setting) value=$((value + 1)) ;;
-  replace)
+  replace | leader)
     survey "$hosts"
+    local leaving=$follower
+    [ "$1" != leader ] || leaving=$leader
     ssh -F ssh/config "10.77.0.1$unused" sudo rm -rf /var/lib/etcd/default/member
-    hosts=${hosts/$follower/$unused} joining=$unused unused=$follower
+    hosts=${hosts/$leaving/$unused} joining=$unused unused=$leaving
     ;;
   esac
   declare -p hosts unused joining value >job
@@ -106,9 +108,16 @@ replace_manually() {
   as_root "$joining" <<<"$(configure "${settings[@]}"); systemctl enable --now etcd"
   etcdctl "$leader" member promote "$learner"
   etcdctl "$joining" endpoint health
+  if [ "$unused" = "$leader" ]; then
+    etcdctl "$leader" move-leader "${id[follower]}"
+    leader=$follower
+  fi
   etcdctl "$leader" member remove "${id[unused]}"
   as_root "$unused" <<<'systemctl disable --now etcd'
   etcdctl "$hosts" endpoint health
 }
+
+leader_manually() { replace_manually; }
+leader_with_etcdplan() { replace_with_etcdplan; }
 
 "$@"
