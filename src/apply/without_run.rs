@@ -72,12 +72,13 @@ pub async fn end_without_run(
     if (update.is_some() || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
         && let Err(why) = update_records(plan, update, cluster, hosts).await
     {
-        let result = if supersedes && !keeps_record {
-            "The earlier apply still counts as unfinished"
-        } else if has_found_settings {
-            "The settings were not recorded"
-        } else {
-            "The cluster did not record the updates queued on this machine"
+        let result = match (supersedes && !keeps_record, has_found_settings) {
+            (true, true) => {
+                "The earlier apply still counts as unfinished, and the settings were not recorded"
+            }
+            (true, false) => "The earlier apply still counts as unfinished",
+            (false, true) => "The settings were not recorded",
+            (false, false) => "The cluster did not record the updates queued on this machine",
         };
         say(format!("{result}: {}", why.message.as_str()).into());
     }
