@@ -39,8 +39,10 @@ impl Reviewer<'_> {
             return !(knows_no_peer && others_serve);
         }
 
-        // An interrupted move may have copied the data here.
+        // An interrupted move may have copied the data here, but only after it stopped the member.
+        let runs_at_home = home.is_some_and(|it| it.facts().is_ok_and(|it| it.process.is_some()));
         moves::moved(self.plan, &start.member) == Some(first)
+            && !runs_at_home
             && home.and_then(Site::data).is_none_or(|own| own.first_entry == data.first_entry)
     }
 }

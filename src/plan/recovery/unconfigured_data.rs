@@ -12,7 +12,8 @@ use crate::topology::Topology;
 /// Returns a refusal for each host whose data belongs to an unconfigured etcd that the file does not describe.
 pub(crate) fn refusals(topology: &Topology, remains: &RecoveryEvidence) -> Vec<Finding> {
     let is_in_place = |disk: &Disk| disk.state != DiskState::PutAside;
-    let is_other_cluster_meant = topology.cluster.id.is_some_and(|id| id != DEFAULT_IDS.cluster)
+    let other_id = topology.cluster.id.filter(|id| *id != DEFAULT_IDS.cluster);
+    let is_other_cluster_meant = other_id.is_some()
         || remains.survey.disks().any(|disk| is_in_place(disk) && disk.current_list().len() > 1);
 
     let mut refusals = Vec::new();
@@ -23,17 +24,29 @@ pub(crate) fn refusals(topology: &Topology, remains: &RecoveryEvidence) -> Vec<F
             continue;
         }
 
-        // A fresh package names its member after the host, so the name counts only for data that has been used.
+        // A fresh package names its member after the host, and an adopted file may have its peer URL too.
+        // Neither counts for data without keys that served clients somewhere else.
         let keys = remains.databases.get(&entry.name).and_then(|database| database.keys);
-        let is_survivor = entry.peer_urls.shares_any(&member.peer_urls)
-            || (keys != Some(0) && is_described_by(&LiveMember::from(member), entry));
+        let has_same_peer_url = entry.peer_urls.shares_any(&member.peer_urls);
+        let is_survivor = if keys == Some(0) {
+            has_same_peer_url && entry.client_urls.shares_any(&member.client_urls)
+        } else {
+            has_same_peer_url || is_described_by(&LiveMember::from(member), entry)
+        };
         if is_survivor && !is_other_cluster_meant {
             continue;
         }
 
         let remedy = remains.hosts.rename_hints.get(&entry.name).cloned();
         let remedy = remedy.unwrap_or_else(|| vec![CLEAR_THE_HOST.into()]);
-        refusals.push(obstruction(entry.address(), keys, remedy));
+        let mut refusal = obstruction(entry.address(), keys, remedy);
+        if is_survivor && let Some(id) = other_id {
+            refusal = refusal.detail(format!(
+                "this data matches the file, except that `cluster.id` is {id} instead of {}",
+                DEFAULT_IDS.cluster
+            ));
+        }
+        refusals.push(refusal);
     }
     refusals
 }
