@@ -1,12 +1,13 @@
 //! The compression and archive formats of backups. A format is detected by content, not by file name.
 
 use std::fs::File;
-use std::io::{self, Read, Seek as _, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, Read, Write};
+use std::path::Path;
 
 use flate2::read::MultiGzDecoder;
 use zip::ZipArchive;
 
+use super::backup::has_key_bucket;
 use super::bbolt::BoltDatabase;
 use crate::base::finding::Finding;
 
@@ -30,21 +31,25 @@ pub(super) enum UnpackError {
     Write(io::Error),
     /// The format is not built in.
     Unsupported,
-    /// The archive has no database, several databases, or a database with its WAL. The list names its files.
-    NotOneBackup(ArchiveFormat, Vec<String>),
+    /// The archive has no database, several databases, or a database with its WAL.
+    NotOneBackup(ArchiveFormat, ArchiveListing),
     NoDatabase,
 }
 
 /// The files that were read from an archive so far.
-#[derive(Default)]
-struct ArchiveListing {
+#[derive(Debug, Default)]
+pub(super) struct ArchiveListing {
     names: Vec<String>,
-    /// The names of those that are databases.
-    databases: Vec<PathBuf>,
+    /// The number of databases among them, not counting v2 copies.
+    databases: usize,
+    has_v2_copy: bool,
 }
 
 /// The backup in one of kubespray's backup directories. Before etcd 3.6, `member/` beside it is a v2 copy without v3 keys.
 pub(crate) const KUBESPRAY_SNAPSHOT: &str = "snapshot.db";
+
+/// A v2 copy uses only a few pages, which fit into this many bytes.
+const V2_COPY_SIZE: u64 = 1 << 20;
 
 /// How many bytes are needed to detect a format: one tar header.
 const HEAD: u64 = 512;
@@ -125,7 +130,7 @@ impl UnpackError {
                 Finding::refusal("E0493", format!("`{place}` is packed with {format}"))
                     .help(format.help(path))
             }
-            Self::NotOneBackup(format, names) => not_one_backup(path, format, &names),
+            Self::NotOneBackup(format, listing) => not_one_backup(path, format, &listing),
             Self::NoDatabase => {
                 Finding::refusal("E0479", format!("`{place}` is not an etcd backup"))
                     .detail(format!(
@@ -137,8 +142,9 @@ impl UnpackError {
     }
 }
 
-fn not_one_backup(path: &Path, format: ArchiveFormat, names: &[String]) -> Finding {
+fn not_one_backup(path: &Path, format: ArchiveFormat, listing: &ArchiveListing) -> Finding {
     const SHOWN: usize = 8;
+    let names = &listing.names;
     let message = format!(
         "`{}` is a {format} archive that does not contain exactly one backup",
         path.display()
@@ -148,8 +154,7 @@ fn not_one_backup(path: &Path, format: ArchiveFormat, names: &[String]) -> Findi
         .details(names.iter().take(SHOWN).map(|name| format!("it has `{name}`")))
         .details((more > 0).then(|| format!("and {more} more")))
         .help(format.help(path));
-    let has_snapshot = names.iter().any(|name| Path::new(name).ends_with(KUBESPRAY_SNAPSHOT));
-    if !has_snapshot && names.iter().any(|name| is_log(name)) {
+    if listing.has_data_directory() {
         return finding.help("then make a backup of that data: `etcdplan salvage DIR -o FILE`");
     }
     finding
@@ -204,38 +209,44 @@ impl ArchiveListing {
         mut content: impl Read,
         out: &mut File,
     ) -> Result<(), UnpackError> {
-        let path = PathBuf::from(&name);
+        let is_in_data_directory = Path::new(&name).ends_with("member/snap/db");
         self.names.push(name);
-        let head = head(&mut content).map_err(UnpackError::Read)?;
-        if !BoltDatabase::begins(&head) {
+        let mut start = Vec::new();
+        (&mut content).take(V2_COPY_SIZE).read_to_end(&mut start).map_err(UnpackError::Read)?;
+        if !BoltDatabase::begins(&start) {
             return Ok(());
         }
 
-        if self.databases.iter().all(|earlier| is_v2_copy_of(earlier, &path)) {
-            out.set_len(0).and_then(|()| out.rewind()).map_err(UnpackError::Write)?;
-            copy(head.as_slice().chain(content), out)?;
+        if is_in_data_directory && is_v2_copy(&start).map_err(UnpackError::Write)? {
+            self.has_v2_copy = true;
+            return Ok(());
         }
-        self.databases.push(path);
+        self.databases += 1;
+        if self.databases == 1 {
+            copy(start.as_slice().chain(content), out)?;
+        }
         Ok(())
     }
 
     /// Checks that the archive held exactly one backup. The database of a data directory does not count,
     /// because the latest writes are only in its WAL.
     fn end(self, format: ArchiveFormat) -> Result<(), UnpackError> {
-        let is_one_backup = match &self.databases[..] {
-            [_] => !self.names.iter().any(|name| is_log(name)),
-            [one, other] => is_v2_copy_of(one, other) || is_v2_copy_of(other, one),
-            _ => false,
-        };
-        if is_one_backup {
+        if self.databases == 1 && !self.has_data_directory() {
             return Ok(());
         }
-        Err(UnpackError::NotOneBackup(format, self.names))
+        Err(UnpackError::NotOneBackup(format, self))
+    }
+
+    fn has_data_directory(&self) -> bool {
+        !self.has_v2_copy && self.names.iter().any(|name| is_log(name))
     }
 }
 
-fn is_v2_copy_of(database: &Path, snapshot: &Path) -> bool {
-    snapshot.ends_with(KUBESPRAY_SNAPSHOT) && database == snapshot.with_file_name("member/snap/db")
+/// Whether these bytes hold a complete database that has no place for v3 keys.
+fn is_v2_copy(start: &[u8]) -> io::Result<bool> {
+    let mut file = tempfile::tempfile()?;
+    file.write_all(start)?;
+    Ok(BoltDatabase::from_file(&file).is_ok_and(|database| !has_key_bucket(&database)))
 }
 
 fn is_log(name: &str) -> bool {

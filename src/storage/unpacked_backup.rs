@@ -5,8 +5,10 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf, absolute};
 
 use super::archive_formats::{ArchiveFormat, KUBESPRAY_SNAPSHOT, UnpackError};
+use super::backup::has_key_bucket;
+use super::bbolt::BoltDatabase;
 use super::scratch::PrivateFolder;
-use super::unreadable;
+use super::{entries, unreadable};
 use crate::base::finding::Finding;
 use crate::base::state_folder::state_folder;
 
@@ -28,8 +30,7 @@ impl UnpackedBackup {
     /// Unpacks gzip, zip and tar, and refuses the other known formats. Any other file is used as it is.
     /// A directory stands for its `snapshot.db`. Blocks until the file is unpacked.
     pub(crate) fn open(path: &Path) -> Result<Self, Finding> {
-        let snapshot = path.join(KUBESPRAY_SNAPSHOT);
-        let path = if snapshot.is_file() { &snapshot } else { path };
+        let path: &Path = if path.is_dir() { &sole_snapshot(path)? } else { path };
         let source = path.to_owned();
         let Some(format) = detect_format(path)? else { return Ok(Self { source, copy: None }) };
         // Unpack beside the backup, whose disk is the most likely to have room. `/tmp` is often in memory.
@@ -67,6 +68,24 @@ impl UnpackedBackup {
             .detail("with this driver you run the restore script manually, and the script needs an unpacked backup")
             .help(help))
     }
+}
+
+/// Returns the snapshot in one of kubespray's backup directories. Refuses a directory that may hold newer data.
+fn sole_snapshot(directory: &Path) -> Result<PathBuf, Finding> {
+    let snapshot = directory.join(KUBESPRAY_SNAPSHOT);
+    let mut databases = entries(directory).map_err(unreadable(directory))?;
+    databases.push(directory.join("member/snap/db"));
+    databases.retain(|path| {
+        path.is_file() && BoltDatabase::open(path).is_ok_and(|it| has_key_bucket(&it))
+    });
+    if snapshot.is_file() && databases.iter().all(|path| *path == snapshot) {
+        return Ok(snapshot);
+    }
+
+    let message =
+        format!("`{}` is a directory, and not one of kubespray's backups", directory.display());
+    Err(Finding::error("E0130", message)
+        .help("name the backup file, or a directory whose only backup is `snapshot.db`"))
 }
 
 /// Detects the format of a regular file. Other files are not examined, because a pipe can be read only once.

@@ -101,6 +101,13 @@ fn kubespray_backups_stand_for_their_snapshot() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("snapshot.db"), &snapshot).unwrap();
     assert_eq!(read_backup(folder.path()).unwrap().sha256, digest);
+
+    // A real data directory may be newer than a snapshot that was left in it.
+    files[0].1 = &snapshot;
+    assert!(read(&tar(&files)).unwrap_err().to_string().contains("etcdplan salvage"));
+    fs::create_dir_all(folder.path().join("member/snap")).unwrap();
+    fs::write(folder.path().join("member/snap/db"), &snapshot).unwrap();
+    assert!(read_backup(folder.path()).unwrap_err().to_string().contains("name the backup file"));
 }
 
 #[test]
