@@ -130,4 +130,7 @@ fn the_newest_backup_directory_of_kubespray_is_checked() {
     let told = expect(&desk(&[]), &format!("{fill}; verify kept"), 0);
     let checked: Vec<_> = told.lines().filter_map(|line| line.strip_prefix("kept/")).collect();
     assert_eq!(checked, ["etcd-2020-01-02_04:00:00/snapshot.db"]);
+
+    let failed_save = format!("{fill}; mkdir kept/etcd-2020-01-02_05:00:00; ! verify kept");
+    assert!(expect(&desk(&[]), &failed_save, 0).contains("etcd-2020-01-02_05:00:00"));
 }

@@ -31,10 +31,10 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
         return Ok(vec![BackupFile::new(path)]);
     }
     let mut paths = entries(path).map_err(|error| unreadable(path, &error))?;
-    if paths.iter().all(|path| parse_name(path).is_none()) {
-        // kubespray writes each backup into a directory of its own.
-        paths = paths.iter().map(|folder| folder.join(KUBESPRAY_SNAPSHOT)).collect();
-    }
+    // A directory whose snapshot is missing must fail, as the job that wrote it did.
+    let directories = paths.iter().filter(|path| path.is_dir() && kubespray_name(path).is_some());
+    let newest_of_kubespray = directories.max().map(|it| it.join(KUBESPRAY_SNAPSHOT));
+
     // A link such as `latest.db` would count as a cluster of its own. A broken link stays, so that it fails.
     let folder = path.canonicalize().map_err(|error| unreadable(path, &error))?;
     let is_listed = |file: PathBuf| file.parent() == Some(&folder) && parse_name(&file).is_some();
@@ -42,6 +42,7 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
         Ok(file) => file.is_file() && !(path.is_symlink() && is_listed(file)),
         Err(_) => path.is_symlink(),
     });
+    paths.extend(newest_of_kubespray);
     paths.sort();
     let mut files: Vec<_> = paths.iter().map(|path| BackupFile::new(path)).collect();
     files.sort_by_key(|file| file.taken_at);
@@ -68,11 +69,15 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
     Ok(newest.into_values().collect())
 }
 
+/// Returns the name of a directory if it looks like one of kubespray's backups: `etcd-2026-11-28_04:15:00`.
+fn kubespray_name(directory: &Path) -> Option<&str> {
+    let name = directory.file_name()?.to_str()?;
+    (name.replace(|it: char| it.is_ascii_digit(), "") == "etcd---_::").then_some(name)
+}
+
 fn parse_name(path: &Path) -> Option<ParsedName> {
-    // kubespray puts the date into the name of the directory: `etcd-2026-11-28_04:15:00/snapshot.db`.
     if path.ends_with(KUBESPRAY_SNAPSHOT)
-        && let Some(folder) = path.parent().and_then(Path::file_name).and_then(|name| name.to_str())
-        && folder.starts_with("etcd-20")
+        && let Some(folder) = path.parent().and_then(kubespray_name)
     {
         return ParsedName::parse(&format!("{folder}.db"));
     }
@@ -86,7 +91,7 @@ impl BackupFile {
             path.metadata().or_else(|_| path.symlink_metadata()).ok().map(|file| file.mtime());
         let taken_at = match name.as_ref().and_then(|name| name.time) {
             Some(NamedTime::Exact(time)) => Some(time),
-            Some(NamedTime::Latest(time)) => modified.map(|modified| modified.min(time)),
+            Some(NamedTime::Latest(time)) => Some(modified.unwrap_or(time).min(time)),
             None => modified,
         };
         Self { path: path.to_owned(), cluster: name.map(|name| name.cluster), taken_at }
