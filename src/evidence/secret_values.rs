@@ -65,6 +65,14 @@ pub(crate) fn redacted(key: &Key, value: &str, of_the_file: &Values) -> String {
     .to_owned()
 }
 
+/// Redacts a variable that neither etcd nor the topology file names. More of these count as secrets, such as the
+/// headers of a trace exporter.
+pub(crate) fn redacted_foreign(key: &Key, value: &str) -> String {
+    let name = key.as_str().to_uppercase();
+    let may_hold_credentials = ["AUTH", "DSN", "HEADER"].iter().any(|word| name.contains(word));
+    if may_hold_credentials || is_secret(&name, value) { OTHER } else { value }.to_owned()
+}
+
 /// A line of a log without these secrets, and without the values of words such as `PASSWORD=x`.
 pub(crate) fn hidden_in(line: &str, secrets: &[String]) -> String {
     let line = without(line, secrets.iter());
@@ -211,6 +219,7 @@ mod tests {
         assert!(is_secret("ETCDCTL_USER", "root:hunter2") && !is_secret("ETCDCTL_USER", "root"));
         assert!(is_secret("ETCD_OPTS", "--debug --discovery-password hunter2"));
         assert!(!is_secret("ETCD_OPTS", "--key-file=/pki/key"));
+        assert_eq!(redacted_foreign(&Key::named("OTEL_EXPORTER_OTLP_HEADERS"), "a=b"), OTHER);
         assert!(!is_secret("image", "registry.k8s.io/etcd:3.5.21-0@sha256:d58c"));
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn with_snippet(
         .detail("these variables describe the hosts as this plan leaves them:")
         .details(snippet.iter().map(|line| Text::verbatim(line)));
     if file == KubesprayFile::Events {
-        finding = finding.detail("kubespray also gives these variables to the main cluster");
+        finding = finding.detail("kubespray also gives these variables to the main cluster: keep the entries that it needs");
     }
 
     finding = finding.help(

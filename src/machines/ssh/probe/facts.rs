@@ -198,7 +198,7 @@ fn redact(facts: &mut HostFacts, wanted: &Values) {
             let is_in_inventory = kubespray_file.is_some_and(|file| file.path() == setting.file)
                 && !key.as_str().starts_with("ETCDCTL_");
             if is_in_inventory && !matters(key) {
-                let value = secret_values::redacted(key, &setting.value, wanted);
+                let value = secret_values::redacted_foreign(key, &setting.value);
                 facts.other_variables.insert(key.clone(), value);
             }
         }
