@@ -13,7 +13,7 @@ use crate::cluster::observation::LiveMember;
 use crate::config::Key;
 use crate::evidence::default_ids;
 use crate::evidence::hosts::{
-    DataDirectory, HostFacts, Owner, RunState, StoredMembers, advertised_client_urls,
+    DataDirectory, HostFacts, HostIdentity, Owner, RunState, StoredMembers, advertised_client_urls,
 };
 use crate::plan::host_settings::{CLUSTER_STATE, urls};
 use crate::plan::start_obstacles::Cause;
@@ -307,6 +307,44 @@ impl Outage<'_> {
     }
 }
 
+/// The prefixes of the interfaces that container networks create. Their addresses do not identify a host.
+const VIRTUAL_INTERFACES: &[&str] = &[
+    "br-",
+    "cali",
+    "cilium",
+    "cni",
+    "docker",
+    "flannel",
+    "kube-",
+    "nodelocal",
+    "tunl",
+    "virbr",
+    "vxlan",
+];
+
+/// Returns the address at which ssh reached the host, or else the host's address that is most like the old one.
+fn likely_new_address<'a>(
+    host: &'a HostIdentity,
+    old: &str,
+    reached_at: &str,
+) -> Option<&'a String> {
+    let is_usable = |it: &&String| {
+        !is_localhost(it) && !it.starts_with("fe80") && it.contains(':') == old.contains(':')
+    };
+    if let Some(reached) =
+        host.addresses.values().flatten().filter(is_usable).find(|it| *it == reached_at)
+    {
+        return Some(reached);
+    }
+
+    // The later addresses of an interface may be virtual IPs.
+    host.addresses
+        .iter()
+        .filter(|(name, _)| !VIRTUAL_INTERFACES.iter().any(|prefix| name.starts_with(prefix)))
+        .filter_map(|(_, addresses)| addresses.iter().find(is_usable))
+        .max_by_key(|address| address.chars().zip(old.chars()).take_while(|(a, b)| a == b).count())
+}
+
 impl Place<'_> {
     /// The peer and client URLs in its settings.
     pub(super) fn own_urls(&self) -> Option<(Urls, Urls)> {
@@ -327,15 +365,7 @@ impl Place<'_> {
             return None;
         }
 
-        let addresses = facts.machine.addresses.values().flatten();
-        let usable = addresses.filter(|it| {
-            !is_localhost(it) && !it.starts_with("fe80") && it.contains(':') == old.contains(':')
-        });
-        let new = usable.max_by_key(|address| {
-            let shared_prefix = address.chars().zip(old.chars()).take_while(|(a, b)| a == b);
-            (**address == self.site.host, shared_prefix.count())
-        })?;
-
+        let new = likely_new_address(&facts.machine, old, &self.site.host)?;
         let moved = |urls: &Urls| {
             urls.iter()
                 .map(|url| if url.host() == old { url.on_host(new) } else { url.clone() })
