@@ -34,7 +34,14 @@ pub(crate) fn has_default_identity(member: &LiveMember) -> bool {
 pub(crate) fn is_described_by(member: &LiveMember, entry: &MemberSpec) -> bool {
     let shares_real_url =
         |own: &Urls, other: &Urls| own.iter().any(|url| !url.is_localhost() && other.contains(url));
-    member.name.as_ref() == Some(&entry.name)
+
+    // etcd calls itself `default` unless it is given a name, so for that name the client URLs decide.
+    let has_real_url = |urls: &Urls| urls.iter().any(|url| !url.is_localhost());
+    let is_name_inconclusive = &*entry.name == "default"
+        && has_real_url(&member.client_urls)
+        && has_real_url(&entry.client_urls);
+
+    (member.name.as_ref() == Some(&entry.name) && !is_name_inconclusive)
         || shares_real_url(&member.peer_urls, &entry.peer_urls)
         || shares_real_url(&member.client_urls, &entry.client_urls)
 }

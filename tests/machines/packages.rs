@@ -35,6 +35,10 @@ pub(crate) fn fresh_hosts(_: &Layout) {
         format!("recover -f {TOPOLOGY} --backup {} --foreign-backup -o plan.json", backup.trim());
     install_package(5);
     write_single_member(5);
+    edit(|file| file["members"][0]["host"]["address"] = address(5).into());
+    edit(|file| file["members"][0]["peerURLs"][0] = "http://localhost:2380".into());
+    etcdplan(&format!("recover -f {TOPOLOGY}"), 3).mentions(&["E0548"]);
+    write_single_member(5);
     clear_hosts(&etcdplan(&recover, 3), "with 0 keys");
     etcdplan(&recover, 0);
     etcdplan("apply plan.json --yes", 0);
@@ -77,7 +81,7 @@ pub(crate) fn separate_clusters(_: &Layout) {
     for host in [2, 3] {
         let entry = json!({ "name": format!("h{host}"), "peerURLs": urls(host, 2380), "clientURLs": urls(host, 2379) });
         edit(|file| {
-            file["members"].as_sequence_mut().unwrap().push(serde_yaml::to_value(entry).unwrap())
+            file["members"].as_sequence_mut().unwrap().push(serde_yaml::to_value(entry).unwrap());
         });
     }
     clear_hosts(&apply("", 3), "with 1 key");

@@ -3,7 +3,7 @@
 use super::fixture::{Bed, codes};
 use crate::base::url::Urls;
 use crate::cluster::survey::ListedMember;
-use crate::evidence::default_ids::DEFAULT_IDS;
+use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
 use crate::evidence::hosts::{DataState, History};
 
 fn install_package(bed: &mut Bed, host: usize) {
@@ -49,4 +49,14 @@ fn its_data_is_not_mentioned_if_no_member_starts_there() {
     let mut bed = Bed::restart();
     install_package(&mut bed, 4);
     assert_eq!(bed.findings(), Bed::restart().findings());
+}
+
+#[test]
+fn the_default_name_does_not_tie_a_member_to_an_entry() {
+    let mut bed = Bed::restart();
+    let (member, entry) = (&mut bed.live.members[0], &mut bed.topology.members[1]);
+    for (name, is_described) in [("prod", true), ("default", false)] {
+        (member.name, entry.name) = (Some(name.into()), name.into());
+        assert_eq!(is_described_by(member, entry), is_described, "{name}");
+    }
 }

@@ -31,7 +31,10 @@ pub(crate) fn refusals(topology: &Topology, remains: &RecoveryEvidence) -> Vec<F
         let is_survivor = if keys == Some(0) {
             has_same_peer_url && entry.client_urls.shares_any(&member.client_urls)
         } else {
-            has_same_peer_url || is_described_by(&LiveMember::from(member), entry)
+            let member = LiveMember::from(member);
+            has_same_peer_url
+                || member.name.as_ref() == Some(&entry.name)
+                || is_described_by(&member, entry)
         };
         if is_survivor && !is_other_cluster_meant {
             continue;
