@@ -23,7 +23,7 @@ use crate::topology::{Ssh, SshAccess, Topology};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Route {
     pub access: SshAccess,
-    /// What ssh calls a member's host, unless that is the host of its client URL.
+    /// What ssh calls a member's host, unless its URLs already name that host.
     pub aliases: BTreeMap<MemberId, String>,
     /// The member of that host, if it did not answer for the cluster. The cluster may not list it.
     pub own: Option<LiveMember>,
@@ -192,7 +192,11 @@ impl Gateway {
                 self.login.alias(&name(member), peer_urls.first_host(), &name(own)).await?
             };
             self.tunnels.add_host(&alias, client_urls.iter().chain(peer_urls));
-            (alias != client_urls.first_host()).then_some((member.id, alias))
+
+            // Without an address, ssh goes to the host of the peer URL, which is localhost for an unconfigured etcd.
+            let is_needed =
+                alias != client_urls.first_host() || peer_urls.first_host() == "localhost";
+            is_needed.then_some((member.id, alias))
         });
         let aliases = join_all(aliases).await.into_iter().flatten().collect();
         let like = self.login.has_jump_host(host).await.then(|| host.to_owned());
