@@ -134,7 +134,18 @@ fn yaml_entry(name: &str, value: &Value) -> String {
         );
     }
 
-    let text = value.to_string();
+    let text = value
+        .as_str()
+        .map_or_else(|| value.clone(), |text| json!(for_environment_file(text)))
+        .to_string();
     let looks_like_jinja = ["{{", "{%", "{#"].iter().any(|opening| text.contains(opening));
     if looks_like_jinja { format!("{name}: !unsafe {text}") } else { format!("{name}: {text}") }
+}
+
+/// Quotes a value that systemd would misread. kubespray writes each value as it is.
+fn for_environment_file(value: &str) -> String {
+    if value.contains(['\\', '\n']) || value.starts_with(['"', '\'']) || value != value.trim() {
+        return format!("\"{}\"", value.replace('\\', r"\\").replace('"', r#"\""#));
+    }
+    value.to_owned()
 }

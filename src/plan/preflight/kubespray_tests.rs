@@ -76,13 +76,14 @@ fn the_snippet_has_every_setting_where_it_wins() {
 fn a_host_gets_a_whole_dictionary_without_secrets_or_templates() {
     let mut bed = managed(Bed::new("m1 m2 m3"));
     bed.ask_for("NOTE", "{{ ${name} }}");
+    bed.host(2).other_variables.insert(Key::named("DIR"), r"a\b".to_owned());
     bed.host(2).other_variables.insert(Key::named("API_KEY"), secret_values::OTHER.to_owned());
 
     assert_eq!(variables(&bed, "group_vars/etcd.yml").get("etcd_extra_vars"), None);
     assert_eq!(
         variables(&bed, "node2.yml")["etcd_extra_vars"],
         yaml(
-            "{API_KEY: '{{ vault_api_key }}', ETCD_MAX_TXN_OPS: '256', GOGC: '50', NOTE: !unsafe '{{ m2 }}'}"
+            r#"{API_KEY: '{{ vault_api_key }}', DIR: '"a\\b"', ETCD_MAX_TXN_OPS: '256', GOGC: '50', NOTE: !unsafe '{{ m2 }}'}"#
         )
     );
 }
