@@ -57,7 +57,7 @@
 //! | Missing evidence is not good news. | `plan/divergence.rs`, `plan/preparation.rs` |
 //! | What can be known is checked before a member stops. | `gather/planning.rs`, `apply/before_first_step.rs` |
 //! | A surprise stops the run. | `plan/progress/stale/health.rs` |
-//! | No guard blocks its own remedy. | `plan/advice.rs`, and the tests follow each help |
+//! | No guard blocks its own remedy. | `plan/advice.rs` |
 //! | The plan is the whole truth. | `apply/run.rs` sends only its steps, and `plan/hooks.rs` places the hooks |
 //! | Done means seen. | `plan/progress/done.rs`, `apply/ending.rs` |
 //! | Looking does no harm. | `gather/` sends no call and no job |

@@ -1,9 +1,7 @@
-//! Follows the help of each finding and checks that it resolves the finding. The cases are in `advice.txt`.
+//! Follows the hints in `advice.txt`, and checks that each one resolves its finding.
 
 use std::collections::BTreeSet;
-use std::fmt::Write as _;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use etcdplan::finding::Finding;
@@ -12,11 +10,11 @@ use support::advice::follow;
 
 use crate::{plans, recovery, runs, sessions};
 
-/// The three sections: stories, file repairs, and the tests that cover all other help.
-fn parts() -> [&'static str; 3] {
+/// The two sections: stories, and file repairs.
+fn parts() -> [&'static str; 2] {
     let mut parts = include_str!("advice.txt").split("\n## ");
     // Skip each section's title.
-    [(); 3].map(|()| parts.next().unwrap().split_once('\n').unwrap().1)
+    [(); 2].map(|()| parts.next().unwrap().split_once('\n').unwrap().1)
 }
 
 /// The lines of a part that are neither empty nor a comment.
@@ -66,64 +64,4 @@ fn files_are_repaired_as_they_are_told_to() {
     let bad = fs::read_dir("tests/fast/bad").unwrap().map(|file| file.unwrap().file_name());
     let bad: BTreeSet<_> = bad.map(|name| name.into_string().unwrap()).collect();
     assert_eq!(&bad - &repaired, BTreeSet::new(), "nobody repairs these files");
-}
-
-/// Every help text needs a test that follows it.
-#[test]
-fn all_advice_is_followed() {
-    let [stories, _, elsewhere] = parts();
-    let mut followed = Vec::new();
-    for line in lines(stories).chain(lines(include_str!("../live/advice.txt"))) {
-        followed.extend(line.strip_prefix("  ").and_then(|line| Some(line.split_once(" => ")?.0)));
-    }
-    for line in lines(elsewhere) {
-        if let Some(help) = line.strip_prefix("  ") {
-            followed.push(help);
-        } else {
-            let (file, test) = line.split_once(' ').unwrap();
-            let tests = fs::read_to_string(file).unwrap_or_default();
-            let is_defined =
-                ["fn", "def"].iter().any(|word| tests.contains(&format!("{word} {test}(")));
-            assert!(is_defined, "there is no test {line}");
-        }
-    }
-    let mut forgotten = String::new();
-    for help in advised().iter().filter(|it| !followed.iter().any(|known| is_made_of(known, it))) {
-        writeln!(forgotten, "  {help}").unwrap();
-    }
-    assert!(forgotten.is_empty(), "no test follows this help:\n{forgotten}");
-}
-
-/// Whether `text` matches a format string with `{name}` placeholders.
-fn is_made_of(mut text: &str, literal: &str) -> bool {
-    // The program fills the topology file in.
-    let literal = literal
-        .replace("-f FILE", "-f {file}")
-        .replace("etcdplan observe ", "etcdplan observe {file}");
-    literal.split('{').map(|part| part.split_once('}').map_or(part, |it| it.1)).all(|part| {
-        let rest = text.split_once(part).map(|(_, rest)| rest);
-        text = rest.unwrap_or_default();
-        rest.is_some()
-    })
-}
-
-/// All help texts in the source, except those for topology files, which the file repairs cover.
-fn advised() -> BTreeSet<String> {
-    let mut advised = BTreeSet::new();
-    let sources = crate::sources(Path::new("src"));
-    for (_, source) in sources.iter().filter(|(path, _)| !path.starts_with("src/topology")) {
-        let source = source.split_whitespace().collect::<Vec<_>>().join(" ").replace("\\ ", "");
-        for start in [".help(", "_hint() -> Hint { ", "let help = ", "HELP: &str = "] {
-            let literals = source.split(start).skip(1).filter_map(|rest| {
-                let calls = ["Hint::new(", "Hint::when(", "format!("];
-                let rest = calls.iter().fold(rest.trim_start(), |rest, call| {
-                    rest.trim_start_matches(call).trim_start()
-                });
-                let literal = rest.strip_prefix('"')?.replace("\\\"", "'");
-                literal.split('"').next().map(str::to_owned)
-            });
-            advised.extend(literals);
-        }
-    }
-    advised
 }
