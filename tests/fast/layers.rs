@@ -13,10 +13,12 @@ type ItemPath = Vec<String>;
 /// A line with this text marks the `pub use` statements below it, which may lead to any folder.
 const RELEASED_PATHS: &str = "of earlier releases.";
 
-/// The table in `src/lib.rs` defines the order.
+const ARCHITECTURE: &str = include_str!("../../docs/architecture.md");
+
+/// The table of layers defines the order.
 #[test]
 fn each_folder_imports_only_those_below_it() {
-    let rows = include_str!("../../src/lib.rs").lines().filter_map(|it| it.strip_prefix("//! | `"));
+    let rows = ARCHITECTURE.lines().filter_map(|it| it.strip_prefix("| `"));
     let layers: Vec<&str> = rows.filter_map(|row| Some(row.split_once("/` |")?.0)).collect();
     let entries = fs::read_dir("src").unwrap().map(|entry| entry.unwrap().path());
     let folders: BTreeSet<_> = entries.filter(|path| path.is_dir()).collect();
@@ -32,10 +34,10 @@ fn each_folder_imports_only_those_below_it() {
     }
 }
 
-/// The tables of `src/lib.rs` name files and folders that exist.
+/// The tables of the architecture page name files and folders that exist.
 #[test]
 fn the_index_leads_to_files() {
-    let quoted = include_str!("../../src/lib.rs").split('`');
+    let quoted = ARCHITECTURE.split('`');
     let is_path = |text: &&str| {
         !text.contains(' ') && [".rs", ".md", "/"].iter().any(|end| text.ends_with(end))
     };
