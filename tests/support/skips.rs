@@ -4,6 +4,7 @@ use std::env;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::panic::Location;
+use std::process::Command;
 
 use crate::Program;
 
@@ -13,6 +14,15 @@ const REPORTS: &str = "ETCDPLAN_TEST_SKIPS";
 /// Reports a test that this machine cannot run. That fails `tests/run --everything`.
 pub fn report_skipped(test: &str, need: &str) {
     report("skipped", &format!("{test}, which needs {need}"), "this machine");
+}
+
+/// Whether shellcheck is installed. If it is not, reports that `test` is skipped.
+pub fn has_shellcheck(test: &str) -> bool {
+    let is_installed = Command::new("shellcheck").arg("--version").output().is_ok();
+    if !is_installed {
+        report_skipped(test, "shellcheck");
+    }
+    is_installed
 }
 
 impl Program {

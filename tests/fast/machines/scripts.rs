@@ -74,8 +74,10 @@ fn run_by_hand(folder: &Folder, task: HostTask) -> (bool, String) {
 /// Whether a process has the database open.
 fn runs(folder: &Folder) -> bool {
     let database = data(folder, "10.0.0.3").join("member/snap/db");
-    let open = Command::new("fuser").arg(&database).output();
-    open.unwrap().status.success()
+    let Ok(database) = database.canonicalize() else { return false };
+    let processes = fs::read_dir("/proc").unwrap().flatten();
+    let descriptors = processes.filter_map(|it| fs::read_dir(it.path().join("fd")).ok()).flatten();
+    descriptors.flatten().any(|it| it.path().read_link().is_ok_and(|file| file == database))
 }
 
 #[test]

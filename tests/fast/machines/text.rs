@@ -62,6 +62,10 @@ fn a_person_can_read_it() {
 
 #[test]
 fn scripts_pass_shellcheck() {
+    if !support::has_shellcheck("the lint of the manual scripts") {
+        return;
+    }
+
     for script in scripts() {
         let arguments = ["--shell=sh", "--severity=warning", "-"];
         let (complaints, _) = run("shellcheck", &arguments, &script.to_string());

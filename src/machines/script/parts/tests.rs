@@ -52,6 +52,10 @@ fn no_script_over_ssh_reads_settings() {
 
 #[test]
 fn scripts_over_ssh_pass_shellcheck() {
+    if !support::has_shellcheck("the lint of the ssh scripts") {
+        return;
+    }
+
     let scripts =
         over_ssh().into_iter().map(|(job, host)| Script::over_ssh(&job, &host).to_string());
     // The probe has the guards' functions without their variables, and calls none that needs one.
