@@ -1,4 +1,4 @@
-# A tag such as v0.6.0 publishes the archives for both architectures, and their checksums.
+# A tag such as v0.6.0 runs the tests, then publishes the archives for both architectures, and their checksums.
 name: release
 on:
   push:
@@ -7,6 +7,11 @@ on:
 permissions: {}
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+    permissions:
+      contents: read
+
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
@@ -28,7 +33,7 @@ jobs:
 
   # A separate job, so that no dependency's build script runs with the right to write.
   publish:
-    needs: build
+    needs: [test, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write # for the release
