@@ -156,7 +156,7 @@ pub enum Origin {
 pub enum Upkeep {
     /// Saves a verified copy of the database.
     Backup {
-        /// The folder for it.
+        /// The directory to save the backup in.
         dir: String,
     },
 }

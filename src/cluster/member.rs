@@ -60,7 +60,8 @@ impl fmt::Display for Name {
     }
 }
 
-/// `etcdctl -w json` prints ids in decimal. Nearly all have more digits than a hex id can.
+/// Builds the error message for an invalid id. It recognizes the decimal ids that `etcdctl -w json` prints, because
+/// nearly all of them have more digits than a hex id can.
 fn invalid_id(text: &str) -> String {
     match text.parse::<u64>() {
         Ok(id) if text.len() > 16 => {
@@ -109,13 +110,13 @@ hex_id! {
     ClusterId
 }
 
-/// Released types and stored documents have no `Option` where a cluster id can be missing, so two values stand in
-/// for it. Only these functions know them.
+/// Two placeholder values for a missing cluster id, needed because released types and stored documents have no `Option`
+/// for it. Only these functions know the values.
 impl ClusterId {
-    /// A lost cluster whose id no disk records. A saved step can hold this id, but not zero.
+    /// The placeholder for a lost cluster whose id no disk records. It is 1 because a saved step cannot hold zero.
     const UNRECORDED: Self = Self(1);
 
-    /// The id, unless it stands for an unknown one.
+    /// Returns the id, or `None` if it is the placeholder for an unknown id.
     pub(crate) fn known(self) -> Option<Self> {
         (self != Self::unknown()).then_some(self)
     }
@@ -125,7 +126,7 @@ impl ClusterId {
         self.known().is_some_and(|id| id != other)
     }
 
-    /// A process or a database that does not say which cluster it belongs to. etcd never gives out this id.
+    /// The placeholder id for a process or database that does not report its cluster. etcd never assigns this id.
     pub(crate) const fn unknown() -> Self {
         Self(0)
     }

@@ -46,7 +46,7 @@ pub struct ClusterModel {
     pub has_backup: bool,
 }
 
-/// A member, as far as the rule book needs to know it.
+/// A member, reduced to the state that the safety rules need.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Member {
     /// Whether it votes.
@@ -57,7 +57,8 @@ pub struct Member {
     pub peer_urls: Urls,
     /// Its etcd version.
     pub version: Option<Version>,
-    /// No step of the plan is known to have started its process, so a `start` or `restart` is still to do.
+    /// Whether the member's process predates the plan, as far as is known. If so, a `start` or `restart` is not done
+    /// yet.
     pub settled: bool,
     /// Its data was moved to another host after the plan was made.
     pub data_moved: bool,
@@ -72,6 +73,7 @@ impl ClusterModel {
             let listed = Member::added(old.peer_urls.clone());
             (name(old), Member { role, health, version, settled: true, ..listed })
         };
+
         Self {
             id: live.cluster_id,
             members: live.members.iter().map(member).collect(),
@@ -94,6 +96,7 @@ impl ClusterModel {
         self.after(action).is_ok_and(|after| after == *self)
     }
 
+    /// Applies the effect of one step to the model.
     fn perform(&mut self, name: &Name, op: Op<'_>) -> Result<(), Finding> {
         match op {
             Op::AddLearner { peer_urls } => {
@@ -172,11 +175,13 @@ impl ClusterModel {
     fn remove(&mut self, name: &Name) {
         self.leader.take_if(|leader| leader == name);
         let Some(member) = self.members.remove(name) else { return };
+
         // A service manager may start a dead process again.
         if !matches!(member.health, Health::Stopped | Health::Wiped) {
             self.leftover.insert(name.clone());
         }
         self.uncleared.insert(name.clone());
+
         self.raise_version();
     }
 
@@ -190,7 +195,8 @@ impl ClusterModel {
         }
     }
 
-    /// etcd raises the cluster version as soon as every member is known to run a later one, unless a downgrade is enabled.
+    /// Raises the cluster version as etcd does: once every member is known to run a later minor version, unless a
+    /// downgrade is enabled.
     fn raise_version(&mut self) {
         let least = self.members.values().map(|member| member.version).min().flatten();
         if let Some((now, least)) = self.version.zip(least)
@@ -201,6 +207,7 @@ impl ClusterModel {
         }
     }
 
+    /// Replaces the model with a new cluster whose only member is a stopped voter.
     fn begin_alone(&mut self, id: ClusterId, name: &Name, peer_urls: &Urls) {
         let (role, health) = (Role::Voter, Health::Stopped);
         let sole = Member { role, health, ..Member::added(peer_urls.clone()) };
@@ -215,6 +222,7 @@ impl ClusterModel {
         };
         let healthy = self.voters().filter(|(_, voter)| votes(voter.health)).count();
         let standing = Standing { healthy, ..self.standing() };
+
         if standing.has_quorum() {
             let waiting =
                 self.members.values_mut().filter(|member| member.health == Health::Leaderless);
@@ -226,6 +234,7 @@ impl ClusterModel {
         }
     }
 
+    /// Returns the member with this name, or a refusal if there is none.
     fn listed(&mut self, name: &Name) -> Result<&mut Member, Finding> {
         let unlisted = || Finding::refusal("E0300", format!("{name} is not a member"));
         self.members.get_mut(name).ok_or_else(unlisted)
@@ -262,7 +271,7 @@ impl ClusterModel {
         self.id == other.id && listed(self) == listed(other)
     }
 
-    /// Voters, and how many of them are known to be healthy.
+    /// Counts the voters, and those that are known to be healthy.
     pub fn standing(&self) -> Standing {
         Standing { voters: self.voters().count(), healthy: self.healthy_voters().count() }
     }
@@ -276,16 +285,19 @@ impl ClusterModel {
         if standing.has_quorum() && self.leader.is_some() {
             return None;
         }
+
         let most = |are: fn(Health) -> bool| {
             let voters = self.voters().filter(|(_, voter)| are(voter.health));
             Standing { healthy: voters.count(), ..standing }.has_quorum()
         };
+
         if self.disturbances.contains(&Disturbance::Inconsistent) {
             return Some(Disturbance::Inconsistent.finding());
         }
         if standing.has_quorum() || self.disturbances.contains(&Disturbance::Election) {
             return Some(Disturbance::Election.finding());
         }
+
         // A member serves reads only if it can reach a leader.
         let could_work: fn(Health) -> bool = match self.leader {
             Some(_) => |health| matches!(health, Health::Healthy | Health::Isolated),
@@ -296,7 +308,7 @@ impl ClusterModel {
                 .help("start the members that are down: a majority brings the cluster back")
                 .help(Hint::when("if their data is lost permanently").run(Verb::Recover))
         } else if most(could_work) {
-            // `all` would be refused if the host of a member that is down does not answer.
+            // `--restart all` would be refused if the host of a member that is down does not answer.
             let is_one_down = self.voters().any(|(_, voter)| !voter.health.may_run());
             let isolated = self.voters().filter(|(_, voter)| voter.health == Health::Isolated);
             let names: Vec<&str> =
@@ -323,10 +335,11 @@ impl ClusterModel {
                 .help("start the members that are down: a majority brings the cluster back")
                 .help(Remedy::Recover)
         };
+
         Some(finding.detail(standing))
     }
 
-    /// The worst standing before, during or `after` the action.
+    /// Returns the voter counts at the moment of lowest fault tolerance: before, during or `after` the action.
     pub fn lowest(&self, action: &Action, after: &Self) -> Standing {
         let before = self.standing();
         let goes_down =
@@ -376,7 +389,7 @@ fn needs_restart(restarts: impl IntoIterator<Item = Flag>) -> Finding {
         .help("if no member answers: restart etcd manually on each host")
 }
 
-/// Adds the help for a member that may be alive but cannot be reached from here.
+/// Adds the hint for a member that may be alive but cannot be reached from here.
 pub fn look_elsewhere(finding: Finding) -> Finding {
     finding.help(Remedy::LookElsewhere)
 }

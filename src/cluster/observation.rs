@@ -22,13 +22,13 @@ use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role};
 use crate::cluster::op::AlarmKind;
 use crate::cluster::quorum::Standing;
 
-/// How the `--initial-cluster-token` of a bootstrap begins.
+/// The prefix of the `--initial-cluster-token` that a bootstrap uses.
 pub(crate) const BOOTSTRAP_TOKEN: &str = "etcdplan-";
 
 /// How many members a cluster may have, in any file: etcd's manual advises against more than seven.
 pub const MEMBER_LIMIT: usize = 100;
 
-/// One look at a cluster.
+/// The state of a cluster, from asking all its members once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Observation {
@@ -48,7 +48,7 @@ pub struct Observation {
     /// Conditions that currently make a membership change risky, each with its evidence.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub disturbances: BTreeMap<Disturbance, Text>,
-    /// The leader's raft index at the time of the look.
+    /// The leader's raft index at the time of the observation.
     pub raft_index: Option<u64>,
     /// The DNS addresses of the members' hosts, including those in the topology file.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -62,7 +62,7 @@ pub struct Observation {
     pub last_apply: Option<LastApply>,
 }
 
-/// Zero is not a valid cluster id anywhere else.
+/// Deserializes `strangers`, accepting zero for an unknown cluster id. Zero is not a valid cluster id anywhere else.
 fn read_strangers<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<BTreeMap<Url, ClusterId>, D::Error> {
@@ -84,7 +84,7 @@ pub struct LastApply {
     pub plan_id: Text,
     /// Who performed it, and where.
     pub by: Text,
-    /// Raft's index at that moment.
+    /// The raft index when this record was written.
     pub raft_index: u64,
     /// Whether every step was done.
     pub finished: bool,
@@ -117,7 +117,7 @@ pub struct LiveMember {
     pub reason: Option<Text>,
     /// Its etcd version.
     pub version: Option<Version>,
-    /// Where it answered.
+    /// The URL at which the member answered.
     pub endpoint: Option<Url>,
     /// How many log entries it is behind the leader.
     pub lag: Option<u64>,
@@ -197,24 +197,25 @@ impl Observation {
         self.members.iter().filter(|member| member.role == Role::Voter)
     }
 
-    /// Voters, and how many of them are healthy.
+    /// Counts the voters, and those that are healthy.
     pub fn standing(&self) -> Standing {
         let healthy = self.voters().filter(|member| member.health == Health::Healthy);
         Standing { voters: self.voters().count(), healthy: healthy.count() }
     }
 
-    /// A healthy voter has served a linearizable read, which proves a quorum even if the others cannot be seen.
+    /// Whether the cluster has a leader and a healthy voter. That voter has served a linearizable read, which proves a
+    /// quorum even if the others are unreachable.
     pub(crate) fn serves(&self) -> bool {
         self.standing().healthy > 0 && self.leader.is_some()
     }
 
-    /// Whether it has a leader, a voter that serves, and no alarm.
+    /// Whether the cluster accepts writes: it has a leader, a healthy voter, and no alarm.
     pub(crate) fn takes_writes(&self) -> bool {
         let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
         self.serves() && !alarms.iter().any(|alarm| self.disturbances.contains_key(alarm))
     }
 
-    /// The members that do not serve. One that only lags is not among them.
+    /// Returns the ids of the unhealthy members, except learners that only lag behind.
     pub(crate) fn down(&self) -> impl Iterator<Item = MemberId> {
         let members = self.members.iter();
         members.filter(|it| !matches!(it.health, Health::Healthy | Health::Behind)).map(|it| it.id)
@@ -261,10 +262,11 @@ impl Observation {
         self.members.iter().filter_map(|member| member.db_size).max()
     }
 
-    /// How the machine of a member compares with the one that these URLs lead to.
+    /// Determines whether a member runs on the machine that these peer and client URLs point to.
     pub fn machine_at(&self, member: &LiveMember, peers: &Urls, clients: &Urls) -> Machine {
         let services = Urls::services(self.members.iter().map(|member| &member.client_urls));
         let wanted = || clients.iter().chain(peers);
+
         // A machine that was renumbered answers at its new address, and its etcd advertises the old one.
         let answers = member.endpoint.iter().filter(|url| !services.contains(url));
         let ran = match self.compare_hosts(wanted(), answers) {
@@ -272,6 +274,7 @@ impl Observation {
             // Its client URLs show where it last ran, so a half-finished move is detected too.
             _ => self.compare_hosts(wanted(), &member.client_urls.without(&services)),
         };
+
         let listed = self.compare_hosts(peers, &member.peer_urls);
         match (ran, listed) {
             (Machine::Other, _) | (Machine::Unknown, Machine::Other) => Machine::Other,
@@ -288,7 +291,7 @@ impl Observation {
         }
     }
 
-    /// Whether URLs lead to one machine.
+    /// Determines whether two sets of URLs point to the same machine.
     pub fn compare_hosts<'u>(
         &self,
         urls: impl IntoIterator<Item = &'u Url>,
@@ -298,12 +301,14 @@ impl Observation {
         if !hosts.is_disjoint(&others) {
             return Machine::Same;
         }
+
         let mut both = [hosts, others].into_iter();
         let is_known = both.all(|hosts| hosts.iter().any(|host| host.parse::<IpAddr>().is_ok()));
         if is_known { Machine::Other } else { Machine::Unknown }
     }
 
-    /// The hosts of URLs, by their names and by their addresses.
+    /// Returns the URLs' host names and resolved addresses, except localhost and resolved addresses that identify no
+    /// single machine.
     fn hosts<'u>(&self, urls: impl IntoIterator<Item = &'u Url>) -> BTreeSet<String> {
         let found = |url: &Url| self.addresses.get(&url.canonical_host()).into_iter().flatten();
         // An address at which members share a port is a load balancer or a wildcard DNS answer.
@@ -313,6 +318,7 @@ impl Observation {
             let mut there = urls.filter(|url| found(url).any(|found| found == address));
             there.any(|url| !ports.insert(url.port()))
         };
+
         let hosts = urls.into_iter().flat_map(|url| {
             let addresses = found(url).filter(|address| !is_shared(address));
             addresses.cloned().chain([url.canonical_host()])
@@ -332,6 +338,7 @@ impl Observation {
         let mut observation: Self =
             json::read_versioned(text).map_err(|error| invalid_recording(&error))?;
         observation.members.sort_by_key(|member| member.id);
+
         let ids: BTreeSet<_> = observation.members.iter().map(|member| member.id).collect();
         if ids.len() < observation.members.len() {
             return Err(invalid_recording(&"an id appears twice"));
@@ -343,6 +350,7 @@ impl Observation {
         if let Some(leader) = observation.leader.filter(|id| observation.member(*id).is_none()) {
             return Err(invalid_recording(&format!("the leader {leader} is not a member")));
         }
+
         Ok(observation)
     }
 }
@@ -408,7 +416,7 @@ impl LiveMember {
         !is_at_home(self) && members.iter().filter(is_twin).any(is_at_home)
     }
 
-    /// Whether only that copy has answered.
+    /// Whether the answer for this member came from a peer that runs on a copy of its data.
     pub(crate) fn answers_as_copy(&self, members: &[Self]) -> bool {
         self.is_impersonated(members)
             && self.endpoint.iter().any(|url| self.client_urls.contains(url))

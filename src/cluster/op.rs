@@ -1,5 +1,5 @@
-//! Every kind of step. The model, the rule book, the report and the run each match on [`Op`] without a wildcard,
-//! so the compiler shows all that a new kind needs.
+//! Every kind of step. The model, the safety rules, the report and the run each match on [`Op`] without a wildcard, so
+//! the compiler shows every place that a new kind must change.
 //!
 //! A plan stores each step as an [`Action`](crate::cluster::action::Action). `action.op()` reads it, and
 //! `op.on(member)` makes one. Only `op/stored.rs` knows how the two correspond.
@@ -71,17 +71,17 @@ pub(crate) enum Op<'a> {
         dropped: MemberId,
     },
 
-    /// Saves a verified copy of the database into a folder.
+    /// Saves a verified copy of the database into a directory.
     Backup { dir: &'a str },
     /// Drops the history before a revision, on all members.
     Compact { revision: u64 },
     /// Rewrites the database file without its free pages.
     Defragment { expected_size: Option<Size> },
-    /// Ends an alarm, so that the cluster takes writes again.
+    /// Clears an alarm, so that the cluster accepts writes again.
     Disarm { alarm: AlarmKind },
     /// Lowers the cluster version to the minor version of `to`, and has every member convert its data for that.
     EnableDowngrade { to: Version },
-    /// Calls off a downgrade, so that the cluster version can rise again.
+    /// Cancels a downgrade, so that the cluster version can rise again.
     CancelDowngrade,
 }
 
@@ -151,6 +151,7 @@ impl Op<'_> {
         matches!(self.channel(), Channel::Maintenance) || matches!(self, Self::MoveLeader { .. })
     }
 
+    /// Whether the step enables or cancels a downgrade.
     pub(crate) const fn controls_downgrade(self) -> bool {
         matches!(self, Self::EnableDowngrade { .. } | Self::CancelDowngrade)
     }

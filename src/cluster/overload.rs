@@ -8,7 +8,7 @@ use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 
-/// How the reason of such a voter begins.
+/// The prefix of `LiveMember::reason` that marks a voter as too slow.
 pub(crate) const HAS_LEADER: &str = "it has a leader";
 
 impl LiveMember {
@@ -19,7 +19,7 @@ impl LiveMember {
 }
 
 impl Observation {
-    /// Why too few voters are healthy, if enough of them run and only their speed is at fault.
+    /// Returns a finding if a quorum of voters is running, but too few are healthy because some are too slow.
     pub(crate) fn overload(&self) -> Option<Finding> {
         let standing = self.standing();
         let slow: Vec<_> = self.voters().filter(|voter| voter.is_too_slow()).collect();
@@ -29,6 +29,7 @@ impl Observation {
         if slow.is_empty() || standing.has_quorum() || !running.has_quorum() {
             return None;
         }
+
         let message = "too few voters serve reads in time, although the cluster has a leader";
         let finding = Finding::not_yet(code::OVERLOADED, message).detail(standing);
         Some(match slow.iter().filter_map(|voter| voter.lag).max().filter(|lag| *lag > 0) {

@@ -16,7 +16,7 @@ use crate::cluster::member::{ClusterId, MemberId, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 
-/// All evidence.
+/// The evidence about a cluster that has lost its quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
     /// When the survey was made: UTC, RFC 3339, whole seconds.
@@ -43,7 +43,7 @@ pub struct Disk {
     pub cluster: ClusterId,
     /// Whether a process uses it.
     pub state: DiskState,
-    /// Why etcd does not start on it.
+    /// Why etcd cannot start on this data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flaw: Option<Flaw>,
     /// The extent of its log.
@@ -144,7 +144,7 @@ impl fmt::Display for LogPosition {
 }
 
 impl Log {
-    /// Its last entry.
+    /// Returns the position of the last entry.
     pub fn end(&self) -> LogPosition {
         self.at(self.last).unwrap_or_default()
     }
@@ -190,7 +190,7 @@ impl Disk {
         voters.contains(&self.member) && Standing { voters: voters.len(), healthy }.has_quorum()
     }
 
-    /// The disk's member, or why etcd cannot recover it in place.
+    /// Returns the member that owns this data, or the reason why etcd cannot recover it in place.
     pub(crate) fn survivor(&self) -> Result<&ListedMember, &'static str> {
         if self.state == DiskState::PutAside {
             return Err("its data was renamed by a recovery");
@@ -204,7 +204,7 @@ impl Disk {
             .ok_or("it was removed from the cluster")
     }
 
-    /// Reads what `etcdplan inspect` printed on a member's host. None: there is no data.
+    /// Parses what `etcdplan inspect` printed on a member's host. Returns `None` if the host has no data.
     pub fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
         json::read(text).map_err(|error| {
             Finding::error(
@@ -237,7 +237,8 @@ pub fn second_cluster(disks: &BTreeMap<Name, Option<Disk>>) -> Result<(), Findin
     }))
 }
 
-/// [`second_cluster`], for the cluster id, the [`Log::beginning`] and a description of each log.
+/// Refuses logs that share a cluster id but differ in their first write, as [`second_cluster`] does for disks. Each
+/// item has a log's cluster id, its [`Log::beginning`] and a description.
 pub(crate) fn same_beginning(
     logs: impl Iterator<Item = (ClusterId, (u64, u32), String)>,
 ) -> Result<(), Finding> {
@@ -245,10 +246,12 @@ pub(crate) fn same_beginning(
     for (cluster, beginning, described) in logs {
         clusters.entry((cluster, beginning)).or_default().push(described);
     }
+
     let ids: BTreeSet<_> = clusters.keys().map(|(id, _)| id).collect();
     if ids.len() == clusters.len() {
         return Ok(());
     }
+
     let message = "two clusters have the same id: one of them was started on empty disks";
     Err(Finding::refusal(code::MIXED_DATA, message)
         .details(clusters.values().map(|disks| disks.join(", ")))

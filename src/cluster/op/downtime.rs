@@ -29,7 +29,8 @@ impl Op<'_> {
         matches!(self.on_process(), OnProcess::Starts | OnProcess::Restarts)
     }
 
-    /// Whether the step starts a process with the settings of the file. A host boots with what is on its disk.
+    /// Whether the step starts a process with the file's settings. A reboot does not: it uses the host's stored
+    /// settings.
     pub(crate) const fn applies_settings(self) -> bool {
         matches!(self, Self::Start { .. } | Self::Restart { .. })
     }
@@ -39,7 +40,8 @@ impl Op<'_> {
         matches!(self.on_process(), OnProcess::Restarts)
     }
 
-    /// This match has no wildcard: a new kind of step would otherwise count as harmless, and pass the quorum rules.
+    /// Returns the step's effect on the member's process. This match has no wildcard: a new kind of step would
+    /// otherwise count as harmless, and pass the quorum rules.
     const fn on_process(self) -> OnProcess {
         match self {
             Self::Start { .. } => OnProcess::Starts,

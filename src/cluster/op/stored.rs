@@ -9,8 +9,8 @@
 //! | `Compact`, and all kinds after it | a `Backup` whose `dir` is a NUL, the kind and its value | a `kind` of its own |
 //! | `Reboot` | likewise | a `restart`, in a plan with `requires.reboot` |
 //!
-//! Every action converts to an `Op` and back without loss. A folder whose name looks like a later kind is escaped,
-//! so it stays a folder.
+//! Every action converts to an `Op` and back without loss. A backup directory whose name looks like an encoded step is
+//! escaped, so it stays a directory.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -27,7 +27,10 @@ use crate::cluster::op::{AlarmKind, Op};
 
 const FORCE_NEW_CLUSTER: &str = "in-place-without-";
 
-/// The second byte is `!` if the step interrupts its member. A `const fn` can test a byte, but cannot parse the text.
+/// The first of the prefixes that encode a step in a backup's `dir`.
+///
+/// In each, the second byte is `!` if the step interrupts its member, because a `const fn` can test a byte but cannot
+/// parse the text.
 const COMPACT: &str = "\0.compact";
 const DEFRAGMENT: &str = "\0!defragment";
 const DISARM: &str = "\0.disarm";
@@ -36,7 +39,8 @@ const CANCEL_DOWNGRADE: &str = "\0.cancelDowngrade";
 const REBOOT: &str = "\0!reboot";
 const ESCAPE: &str = "\0.backup ";
 
-/// The location of a reboot, as JSON. An [`Op`] borrows from its action, which has only a text for it.
+/// The location of a reboot, as JSON. It stays encoded because an [`Op`] borrows from its action, which stores only
+/// this string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EncodedLocation<'a>(&'a str);
 
@@ -52,12 +56,12 @@ impl Action {
         self.kind.op()
     }
 
-    /// The step as etcd's client takes it, if it uses the membership API.
+    /// Returns the call to etcd's membership API, if this action is one.
     pub(crate) const fn membership_call(&self) -> Option<&MemberCall> {
         if let Kind::Member(call) = &self.kind { Some(call) } else { None }
     }
 
-    /// The step as a job holds it, if it works on a host.
+    /// Returns the host task, if this action runs on a host. A reboot is returned as a restart.
     pub(crate) fn host_task(&self) -> Option<HostTask> {
         if let Kind::Host(task) = self.as_saved().kind { Some(task) } else { None }
     }
@@ -174,7 +178,7 @@ impl HostTask {
 }
 
 impl Op<'_> {
-    /// The action that does this to a member.
+    /// Builds the action that performs this operation on `member`.
     pub(crate) fn on(self, member: &Name) -> Action {
         Action { member: member.clone(), kind: self.stored() }
     }
@@ -241,6 +245,7 @@ pub(crate) fn force_new_cluster_token(dropped: MemberId) -> String {
     format!("{FORCE_NEW_CLUSTER}{dropped}")
 }
 
+/// Parses the member id from a `ForceNewCluster` token. Returns `None` for any other token.
 fn dropped_member(token: &str) -> Option<MemberId> {
     let dropped = token.strip_prefix(FORCE_NEW_CLUSTER)?.parse().ok()?;
     (force_new_cluster_token(dropped) == token).then_some(dropped)
@@ -254,7 +259,7 @@ fn dropped_member(token: &str) -> Option<MemberId> {
 enum Maintenance<Text> {
     /// Saves a verified copy of the database.
     Backup {
-        /// The folder for it.
+        /// The directory to save the backup in.
         dir: Text,
     },
     /// Drops the history before a revision, on all members. Every key keeps its value.
@@ -268,7 +273,7 @@ enum Maintenance<Text> {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         expected_size: Option<Size>,
     },
-    /// Ends an alarm, so that the cluster takes writes again.
+    /// Clears an alarm, so that the cluster accepts writes again.
     Disarm {
         /// NOSPACE ends for all members, CORRUPT only for those that have left.
         alarm: AlarmKind,
@@ -278,7 +283,7 @@ enum Maintenance<Text> {
         /// The version that the members are restarted with afterwards.
         to: Version,
     },
-    /// Calls off a downgrade.
+    /// Cancels a downgrade.
     CancelDowngrade,
     #[serde(skip)]
     #[strum(serialize = "restart")]
@@ -295,7 +300,8 @@ impl<'a> Maintenance<&'a str> {
     }
 }
 
-/// The step that a text encodes, after any number of escapes. Only the exact spelling that is written below matches.
+/// Decodes the step in a backup's `dir`, after skipping any escape prefixes. Returns `None` unless the text is exactly
+/// what the encoder writes.
 fn carried(dir: &str) -> Option<Maintenance<&str>> {
     let text = dir.trim_start_matches(ESCAPE);
     let work = match text.split_once(' ')? {
@@ -313,6 +319,7 @@ fn carried(dir: &str) -> Option<Maintenance<&str>> {
         }
         _ => return None,
     };
+
     let Upkeep::Backup { dir: written } = work.into();
     (written == text).then_some(work)
 }
