@@ -1,4 +1,4 @@
-//! The disks as `recover` would find them, as far as the probes of the hosts show. All else is assumed to be well.
+//! Predicts from the host probes what `recover` would find on the disks. What they do not show is assumed to be intact.
 
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -8,7 +8,8 @@ use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::diff::pair::fits;
 use crate::topology::Topology;
 
-/// `live` lists the members even if none answers. The data of the `damaged` entries is known to keep etcd from starting.
+/// Builds the evidence that `recover` would probably gather. `live` lists the members even if none answers. `damaged`
+/// names the entries on whose data etcd is known not to start.
 pub(crate) fn assumed_remains(
     topology: &Topology,
     live: &Observation,
@@ -19,6 +20,7 @@ pub(crate) fn assumed_remains(
     let answers = live.members.iter().any(|member| member.endpoint.is_some());
     remains.survey.live = answers.then(|| live.clone());
     remains.survey.observed_at.clone_from(&live.observed_at);
+
     for entry in &topology.members {
         let (name, member) = (&entry.name, live.members.iter().find(|it| fits(entry, it)));
         let facts = match hosts.and_then(|hosts| hosts.of_entry(name)).map(|site| site.facts()) {
@@ -32,6 +34,7 @@ pub(crate) fn assumed_remains(
             Some(facts) => as_probed(facts, member, live),
             None => member.filter(|it| it.health != Health::Unstarted).map(|it| whole(it, live)),
         };
+
         if facts.is_none_or(|facts| facts.boot.disabled_units.is_empty()) && disk.is_some() {
             remains.hosts.supervised.insert(name.clone());
         }
@@ -39,15 +42,18 @@ pub(crate) fn assumed_remains(
         if member.is_some_and(|member| member.peer_urls != entry.peer_urls) {
             remains.hosts.cut_off.insert(name.clone());
         }
+
         let with_damage = |disk: Disk| {
             let flaw = disk.flaw.or(damaged.contains(name).then_some(Flaw::LostDatabase));
             Disk { flaw, ..disk }
         };
         remains.survey.disks.insert(name.clone(), disk.map(with_damage));
     }
+
     remains
 }
 
+/// Builds a disk from a host probe. Returns `None` if there is no data, or its owner is unknown.
 fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation) -> Option<Disk> {
     let data = &facts.data;
     let flaw = match data.state {
@@ -58,6 +64,7 @@ fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation)
         DataState::WithoutDatabase => Some(Flaw::LostDatabase),
         DataState::Unreadable => Some(Flaw::BrokenLog),
     };
+
     // A first start that has failed leaves an empty database.
     let has_run = |member: &&LiveMember| member.health != Health::Unstarted;
     let own = member.filter(has_run).map(|it| Owner { member: it.id, cluster: live.cluster_id });
@@ -65,13 +72,15 @@ fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation)
     let mut disk = Disk { member, cluster, flaw, ..whole(&LiveMember::default(), live) };
     disk.state = if facts.process.is_some() { DiskState::Runs } else { DiskState::Stopped };
     disk.log.beginning = data.first_entry.map(Into::into);
-    // The disk of a former member would show a shorter log, and so would one on which its member has begun again.
+
+    // A former member's disk would have a shorter log, and so would that of a member that restarted without its data.
     if cluster != live.cluster_id || live.member(member).is_none() || data.is_blank() {
         (disk.log.last, disk.log.committed) = (1, 1);
     }
     Some(disk)
 }
 
+/// Builds an undamaged, up-to-date disk for a member.
 fn whole(member: &LiveMember, live: &Observation) -> Disk {
     let list: Vec<_> = live.members.iter().map(ListedMember::from).collect();
     Disk {

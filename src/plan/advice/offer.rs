@@ -1,4 +1,4 @@
-//! The command of a hint, as a request to the planner.
+//! Converts the command that a hint suggests into a request to the planner.
 
 use std::collections::BTreeSet;
 
@@ -11,12 +11,13 @@ use crate::topology::Topology;
 
 pub(super) struct Offer {
     pub request: Request,
-    /// `--lost`.
+    /// The members named by `--lost`.
     pub lost: BTreeSet<Name>,
 }
 
 impl Offer {
-    /// `None`: the command makes no plan, or needs more from the operator, such as a name or a backup.
+    /// Converts a hint's command into a request. Returns `None` if the command makes no plan, or needs more from the
+    /// operator, such as a name or a backup.
     pub(super) fn new(command: &Command, advisor: Advisor<'_>) -> Option<Self> {
         let base = advisor.request;
         let fresh = |task| Request { task, allow_outage: false, ..base.clone() };
@@ -26,11 +27,13 @@ impl Offer {
             Some(Verb::Recover) => fresh(Task::Recover { in_place: false }),
             Some(Verb::Doctor | Verb::Backup) => return None,
         };
+
         let mut offer = Self { request, lost: BTreeSet::new() };
         command.flags.iter().try_for_each(|flag| offer.add(flag, advisor.topology))?;
         Some(offer)
     }
 
+    /// Applies one flag to the request. Returns `None` if no plan can be made with that flag here.
     fn add(&mut self, flag: &Flag, topology: &Topology) -> Option<()> {
         let task = &mut self.request.task;
         match flag {
@@ -60,7 +63,7 @@ impl Offer {
             }
             Flag::Downgrade => change(task)?.downgrade = true,
             Flag::Refresh => self.request.refreshes = true,
-            // Their plans rest on hashes, empty hosts or a backup, which no hint has at hand.
+            // These plans need hashes, empty hosts or a backup, and that evidence is not available for a hint.
             Flag::Trust | Flag::Bootstrap | Flag::Backup(_) | Flag::ForeignBackup | Flag::Hosts => {
                 return None;
             }

@@ -15,18 +15,21 @@ pub(crate) fn disarm(steps: &mut Vec<Step>, plan: &Plan, former: &BTreeSet<Membe
     let before = at.checked_sub(1).and_then(|before| steps.get(before));
     let member = before.map(|step| step.action.member.clone());
     let Some(member) = member.or_else(|| plan.base_model().leader) else { return };
+
     let action = Op::Disarm { alarm: AlarmKind::Corrupt }.on(&member);
     let step = Step::new(action, "the alarm of a member that has left still blocks all writes");
     let why = Neighbours {
         after_previous: "the corrupt member leaves first",
         before_next: "the alarm must be disarmed first, to allow writes",
     };
+
     splice(steps, at, step, why);
 }
 
 /// How many steps must be done before the alarm can be disarmed.
 fn first_chance(steps: &[Step], plan: &Plan, former: &BTreeSet<MemberId>) -> Option<usize> {
     plan.base.disturbances.get(&Disturbance::Corrupt)?;
+
     // The alarm may name a member that does not answer, which an observation cannot classify as corrupt. The step
     // never disarms the alarm of a listed member.
     let is_suspect = |member: &&LiveMember| match member.health {

@@ -1,4 +1,4 @@
-//! The step that enables a downgrade before the restarts, or calls one off.
+//! The step that enables a downgrade before the restarts, or cancels one.
 //!
 //! ```text
 //! enableDowngrade -> restart each member, the leader last -> the leader ends the downgrade
@@ -18,7 +18,7 @@ use crate::plan::order::what_comes_first::Graph;
 use crate::plan::{Plan, Step};
 use crate::safety::can_downgrade;
 
-/// The step that must precede all restarts, if there is one. `may_enable` is `--downgrade`.
+/// Returns the step that enables or cancels a downgrade, if the plan needs one. `may_enable` is `--downgrade`.
 pub(super) fn first_step(plan: &Plan, may_enable: bool) -> Option<Op<'static>> {
     let wanted = plan.topology.cluster.version?;
     let is_enabled = plan.base.disturbances.contains_key(&Disturbance::Downgrade);
@@ -26,12 +26,13 @@ pub(super) fn first_step(plan: &Plan, may_enable: bool) -> Option<Op<'static>> {
     if is_enabled && !wanted.is_minor_before(newest) {
         return Some(Op::CancelDowngrade);
     }
+
     // If it is enabled already, the step only waits until the members have converted their data.
     let is_needed = can_downgrade(plan.base.version?, wanted) && can_downgrade(newest, wanted);
     (is_needed && (may_enable || is_enabled)).then_some(Op::EnableDowngrade { to: wanted })
 }
 
-/// The cluster after that step, for which the other steps are planned.
+/// Returns the cluster as it will be after the step `first`. The other steps are planned against that state.
 pub(super) fn cluster_after(plan: &Plan, first: Op<'_>) -> Observation {
     let mut live = plan.base.clone();
     let model = plan.base_model().after(&first.on(&"".into())).unwrap_or_default();
@@ -43,16 +44,20 @@ pub(super) fn cluster_after(plan: &Plan, first: Op<'_>) -> Observation {
     live
 }
 
-/// Corrects the refusal of a change of members during a downgrade. One that only this plan would enable can be neither
-/// finished nor cancelled, and none can finish without all members, or without space.
+/// Corrects the advice in the refusal of a membership change during a downgrade.
+///
+/// A downgrade that only this plan would enable can be neither finished nor cancelled. No downgrade can finish while a
+/// member is down or the cluster is out of space.
 pub(super) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Finding> {
     let code = Disturbance::Downgrade.finding().code;
     let Some(refusal) = refusals.iter_mut().find(|it| it.code == code) else { return refusals };
+
     if !plan.base.disturbances.contains_key(&Disturbance::Downgrade) {
         return Finding::refusal("E0332", "one plan cannot both downgrade and change the members")
             .help("first change the members, with `cluster.version` set to the running version")
             .into();
     }
+
     let is_full = plan.base.disturbances.contains_key(&Disturbance::NoSpace);
     if is_full || plan.base.members.iter().any(|member| !member.health.may_run()) {
         let help = "if a member must be replaced first, cancel the downgrade in the same plan: set `cluster.version` to the newer version";
@@ -61,8 +66,10 @@ pub(super) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Find
     refusals
 }
 
-/// Members cannot change until the downgrade is cancelled, and that must wait for the newer etcd. So the restarts that put
-/// it back come before all changes of members, except those that they wait for.
+/// Orders the restarts that reinstall the newer etcd before membership changes, except changes that remove a member or
+/// that the restart depends on.
+///
+/// Members cannot change until the downgrade is cancelled, and cancelling must wait for the newer etcd.
 pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &Installs) {
     let changes_members =
         |sequence: &Sequence<'_>| sequence.steps.iter().any(|step| step.op().changes_members());
@@ -71,6 +78,7 @@ pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &Installs) {
         if !is_untried || changes_members(&graph[restart]) {
             continue;
         }
+
         for change in graph.node_indices() {
             let removes = graph[change].change.kind.removes();
             if changes_members(&graph[change])
@@ -83,12 +91,15 @@ pub(super) fn reinstall_first(graph: &mut Graph<'_>, untried: &Installs) {
     }
 }
 
-/// A move has no restart that could put the newer etcd back, and a move that fails starts the member on its old host. A
-/// plan that removes a member is never held up.
+/// Refuses to cancel a downgrade while moving a member whose host may have the older etcd installed.
+///
+/// A move has no restart that could reinstall the newer etcd, and a failed move starts the member on its old host. A
+/// plan that removes a member is exempt.
 pub(super) fn check_moves(plan: &Plan, first: Op<'_>, untried: &Installs) -> Result<(), Finding> {
     if first != Op::CancelDowngrade || plan.changes.iter().any(|change| change.kind.removes()) {
         return Ok(());
     }
+
     let moves = plan.changes.iter().filter(|change| change.kind == ChangeKind::Move);
     let mut members = moves.filter_map(|change| plan.live(change));
     let Some(member) = members.find(|member| untried.of(member).is_some()) else { return Ok(()) };
@@ -97,18 +108,23 @@ pub(super) fn check_moves(plan: &Plan, first: Op<'_>, untried: &Installs) -> Res
     Err(Disturbance::Downgrade.finding().detail(why))
 }
 
-/// Puts that step before all others but the backup, which is to be of the cluster as it was. Once a downgrade is called
-/// off, the older etcd may no longer start. So where the hook `install` may have left it, the newer one comes back first.
+/// Inserts the step that enables or cancels a downgrade.
+///
+/// It normally comes first, after the backup, which must capture the unchanged cluster. After a cancellation, the older
+/// etcd may no longer start. So where the `install` hook may have left it, the restarts that reinstall the newer etcd
+/// come first.
 pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried: &Installs) {
     let leader = plan.base_model().leader;
     let Some(member) = leader.or_else(|| Some(plan.changes.first()?.member.clone())) else {
         return;
     };
+
     let reason = match first {
         Op::CancelDowngrade => "the file has the newer version",
         _ => "the older etcd cannot start on data in the newer format",
     };
     let step = Step::new(first.on(&member), reason);
+
     let reinstalls = |step: &Step| {
         // The steps do not have their members' ids yet.
         let change = plan.changes.iter().find(|change| change.member == step.action.member);
@@ -117,6 +133,7 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried:
             && step.op().restarts()
             && member.and_then(|member| untried.of(member)).is_some()
     };
+
     // No member can join or leave while the downgrade is enabled.
     let before_changes = steps.iter().take_while(|step| !step.op().changes_members());
     let last_install = before_changes.enumerate().filter(|(_, step)| reinstalls(step)).last();
@@ -127,11 +144,12 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: Op<'_>, untried:
             "the backup comes first",
         ),
     };
+
     splice(steps, at, step, Neighbours { after_previous: why, before_next: reason });
 }
 
 impl Plan {
-    /// The version in the file, if a step takes a member back to it from a later minor version.
+    /// Returns the target version, if a step restarts a member with an earlier minor version than it runs now.
     pub(crate) fn downgrade(&self) -> Option<Version> {
         self.steps.iter().find_map(|step| {
             let Op::Restart { version, .. } = step.op() else { return None };

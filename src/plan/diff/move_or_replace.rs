@@ -10,7 +10,8 @@ use crate::evidence::given_settings::settings_of;
 use crate::plan::diff::{ChangeKind, Requests};
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 
-/// How a live member differs from its entry. The change that fixes the most takes precedence.
+/// Returns the kind of change that makes a live member match its entry, and the reason. The change that fixes the most
+/// takes precedence.
 pub(super) fn difference(
     wanted: &MemberSpec,
     live: &LiveMember,
@@ -20,6 +21,7 @@ pub(super) fn difference(
     drifted: &BTreeSet<Name>,
 ) -> (ChangeKind, &'static str) {
     use ChangeKind::{Demote, Finish, Keep, Move, Readdress, Rename, Replace, Restart, Upgrade};
+
     let votes = live.role == Role::Voter;
     let demoted = votes && wanted.role == Role::Learner;
     let started = live.health != Health::Unstarted;
@@ -33,6 +35,7 @@ pub(super) fn difference(
     let has_data_to_move = live.health != Health::Corrupt && !has_moved;
     // A learner or an unstarted member has no data worth keeping, so it is replaced by a new member.
     let stays = votes && started;
+
     let differences = [
         (started && asked.replace.contains(&wanted.name), Replace, "asked for by --replace"),
         (live.health == Health::Wiped, Replace, "its data is lost"),
@@ -53,6 +56,7 @@ pub(super) fn difference(
         (drifted.contains(&wanted.name), Restart, "its settings differ from the file"),
         (!votes && wanted.role == Role::Voter, Finish, "still a learner"),
     ];
+
     let found = differences.into_iter().find(|(differs, ..)| *differs);
     let same = if settings_of(wanted).is_empty() {
         "it matches the file"
@@ -62,7 +66,8 @@ pub(super) fn difference(
     found.map_or((Keep, same), |(_, kind, reason)| (kind, reason))
 }
 
-/// Why the requested change to a live member is refused, if it is.
+/// Returns a refusal for a new address that may be on another machine, a move of a member that is down, or the
+/// replacement of a protected member.
 pub(super) fn refuse(
     wanted: &MemberSpec,
     live: &LiveMember,
@@ -78,6 +83,7 @@ pub(super) fn refuse(
             .help(Hint::when("if it moves to another machine").run(Flag::replace(name)))
             .into();
     }
+
     // An interrupted move looks the same, and must not become a removal.
     if kind == ChangeKind::Move && matches!(live.health, Health::Dead | Health::Unknown) {
         let message = format!("cannot move the data of {name}: it is {}", live.health);
@@ -88,6 +94,7 @@ pub(super) fn refuse(
         .help(Hint::when("to discard the member's data, and get a new copy from the leader").run(Flag::replace(name)))
         .into();
     }
+
     (wanted.protect && kind.removes()).then(|| {
         let message = format!("{name} is protected, and a new member would take its place");
         let help = format!("keep {name} as it is, or delete `protect: true` from it");

@@ -11,7 +11,7 @@ use crate::topology::{MemberSpec, Topology};
 /// Entries and live members, paired.
 #[derive(Clone, Debug, Default)]
 pub struct Pairing<'a> {
-    /// Entries that are live.
+    /// The entries that match a live member, each with that member.
     pub kept: Vec<(&'a MemberSpec, &'a LiveMember)>,
     /// Entries without a live member.
     pub missing: Vec<&'a MemberSpec>,
@@ -49,9 +49,11 @@ pub fn pair<'a>(
 ) -> Result<Pairing<'a>, Vec<Finding>> {
     let (missing, surplus) = (topology.members.iter().collect(), live.members.iter().collect());
     let mut pairing = Pairing { kept: Vec::new(), missing, surplus };
+
     let pinned = topology.members.iter().filter_map(|wanted| Some((wanted, wanted.id?)));
     let mut findings: Vec<_> =
         pinned.filter_map(|(wanted, id)| wrong_id(wanted, id, topology, live)).collect();
+
     for (sign, fits) in CRITERIA {
         let (mut found, unclear) = pairing.compare(sign, fits);
         findings.extend(unclear);
@@ -59,6 +61,7 @@ pub fn pair<'a>(
         pairing.surplus.retain(|live| !found.iter().any(|(_, one)| one.id == live.id));
         pairing.kept.append(&mut found);
     }
+
     if findings.is_empty() { Ok(pairing) } else { Err(findings) }
 }
 
@@ -104,11 +107,13 @@ fn wrong_id(
         let message = format!("no live member has the id {id} of {name}");
         return Some(Finding::refusal("E0202", message).help(format!("delete `id:` from {name}")));
     }
+
     let other = live.members.iter().find(|other| {
         other.id != id
             && other.peer_urls.shares_any(&wanted.peer_urls)
             && topology.members.iter().all(|wanted| wanted.id != Some(other.id))
     })?;
+
     let message = format!("the id and the peer URLs of {name} belong to two different members");
     Finding::refusal("E0203", message)
         .detail(format!("by id: {id}"))

@@ -41,6 +41,7 @@ impl<'a> SettingsSource<'a> {
         let named = live.members.iter().filter(|member| member.name.is_some());
         let mut peers: Vec<_> =
             named.filter_map(|member| peer(member.clone(), hosts.of_member(member.id))).collect();
+
         // A new cluster has no members yet, but some of its hosts may already be configured.
         let is_new = !live.standing().has_quorum()
             || live.members.iter().all(|member| member.name.is_none());
@@ -50,11 +51,13 @@ impl<'a> SettingsSource<'a> {
                 peer(as_member(spec, MemberId(id)), hosts.of_entry(&spec.name))
             }));
         }
+
         let chosen = peers.iter().max_by_key(|peer| {
             let leaves = !topology.members.iter().any(|entry| fits(entry, &peer.member));
             let runs = peer.member.health.may_run();
             (fits(entry, &peer.member), runs, leaves, live.leads(&peer.member), peer.member.id)
         })?;
+
         let others = peers.iter().filter(|peer| peer.member.id != chosen.member.id);
         let with_originals = |peer: &Self| {
             [
@@ -66,7 +69,8 @@ impl<'a> SettingsSource<'a> {
         Some(Self { others, ..chosen.clone() })
     }
 
-    /// This peer with the originals of some settings. `recorded` has its originals in the cluster's record.
+    /// Returns a copy of this peer with `keys` reset to their original values. `recorded` holds the peer's originals
+    /// from the cluster's record.
     pub(super) fn reverting<'k>(
         &self,
         keys: impl IntoIterator<Item = &'k Key>,
@@ -96,6 +100,7 @@ impl<'a> SettingsSource<'a> {
         if facts.machine == self.facts.machine && facts.data.owner.is_some_and(is_here) {
             return Values::new();
         }
+
         let mut values = self.rewritten(facts);
         values.retain(|key, _| !keeps_own(key, facts));
         values
@@ -107,16 +112,19 @@ impl<'a> SettingsSource<'a> {
         // etcd cannot listen on a host name, so in a listener an address becomes that of the same interface.
         let mut of_listeners = renaming.clone().keeping_addresses();
         self.add_interfaces(&mut of_listeners, &facts.machine);
+
         let mut values = self.values.clone();
         values.retain(|key, value| {
             is_inheritable(key)
                 && ![secret_values::WITHHELD, secret_values::OTHER].contains(&&**value)
         });
+
         let kind = |supervisor: &Supervisor| {
             (std::mem::discriminant(supervisor), supervisor.container().is_some())
         };
         let has_same_supervisor = kind(&facts.supervisor) == kind(&self.facts.supervisor);
         values.retain(|key, _| has_same_supervisor || key.flag().is_some());
+
         for (key, value) in &mut values {
             // A value that another peer shares cannot contain this peer's name, even if the peer is called
             // `etcd` or `data`. Such a value is copied unchanged.
@@ -125,9 +133,10 @@ impl<'a> SettingsSource<'a> {
                     if LISTENERS.contains(key) { &of_listeners } else { &renaming }.apply(value);
             }
         }
+
         for key in LISTENERS.iter().filter(|key| values.contains_key(*key)).collect::<Vec<_>>() {
             let listeners = urls(&values, key);
-            // If the host's addresses are unknown, one that is still the peer's is not among them.
+            // If the new host's addresses are unknown, drop any listener that still has the peer's address.
             let of_peer = urls(&self.facts.settings().unwrap_or_default(), key);
             let is_of_peer = |url: &Url| {
                 let is_anywhere = url.is_localhost() || url.is_wildcard() || url.is_socket();
@@ -144,10 +153,11 @@ impl<'a> SettingsSource<'a> {
                 own.map(|url| self.with_own_port(url)).collect::<Urls>().to_string(),
             );
         }
+
         values
     }
 
-    /// Turns this peer's names and addresses into those of the entry and its host.
+    /// Builds the mapping from this peer's names and addresses to those of the entry and its host.
     pub(crate) fn renaming(&self, to: &HostIdentity) -> Renaming {
         let from = &self.facts.machine;
         let short = |name: &'_ str| name.split('.').next().unwrap_or(name).to_owned();
@@ -164,6 +174,7 @@ impl<'a> SettingsSource<'a> {
         renaming
     }
 
+    /// Maps each address of the peer's host to the corresponding address on the same interface of `to`.
     fn add_interfaces(&self, renaming: &mut Renaming, to: &HostIdentity) {
         for (interface, addresses) in &self.facts.machine.addresses {
             for (old, new) in

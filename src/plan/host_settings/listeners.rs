@@ -17,7 +17,7 @@ pub(crate) const LISTENERS: [Key; 4] = [
     Key::named("ETCD_LISTEN_METRICS_URLS"),
 ];
 
-/// The URLs in a setting.
+/// Parses the comma-separated URLs in a setting.
 pub(crate) fn urls(values: &Values, key: &Key) -> Urls {
     let list = values.get(key).map_or("", String::as_str).split(',').map(str::trim);
     list.filter(|url| !url.is_empty()).map(Url::observed).collect()
@@ -42,6 +42,7 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
             before: live.map(|live| &live.client_urls),
         },
     ];
+
     let mut merged = Values::new();
     for side in sides {
         let is_default = entry.own_listeners().all(|(key, _)| key != side.key.as_str());
@@ -54,6 +55,7 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
             .filter(|url| !job.closes.contains(url))
             .cloned()
             .collect();
+
         let is_in_use = facts.running().is_none_or(|running| urls(running, &side.key) == present);
         // If a healthy member keeps its advertised URLs, its current listeners are proven to serve them, even
         // behind NAT.
@@ -76,7 +78,7 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &Values) -> Values
     merged
 }
 
-/// The host's original listeners that gave way to a wildcard, if this job closes that wildcard.
+/// Returns the host's original listeners that a wildcard replaced, if this job closes that wildcard.
 fn displaced_by_closed_wildcard(key: &Key, listed: &Urls, job: &Job, facts: &HostFacts) -> Urls {
     let Some(original) = facts.originals.get(key) else { return Urls::default() };
     let was_displaced = |url: &Url| {
@@ -105,11 +107,13 @@ impl Side<'_> {
             }
             addresses.iter().map(|address| url.on_host(address)).collect()
         };
+
         let mut seen = BTreeSet::new();
         self.wanted.iter().flat_map(narrow).filter(|url| seen.insert(url.clone())).collect()
     }
 
-    /// The addresses that serve the host names with the port of `wanted`. Empty: the wildcard stays.
+    /// Returns the addresses to listen on for the advertised host names that use the port of `wanted`. An empty set
+    /// means that the wildcard stays.
     fn addresses_for(&self, wanted: &Url, present: &Urls, facts: &HostFacts) -> BTreeSet<String> {
         let is_outer = |url: &&Url| {
             url.port().is_some() && !url.is_localhost() && facts.machine.has_address(url.host())
@@ -119,9 +123,11 @@ impl Side<'_> {
         if outer.iter().any(|url| url.port() == wanted.port()) {
             outer.retain(|url| url.port() == wanted.port());
         }
+
         if outer.iter().all(|url| url.is_wildcard()) && !outer.is_empty() {
             return BTreeSet::new();
         }
+
         outer.retain(|url| !url.is_wildcard());
         let listened: BTreeSet<_> = outer.iter().map(|url| url.canonical_host()).collect();
         let names = self.advertised.iter().filter(|url| url.port() == wanted.port());
@@ -129,19 +135,23 @@ impl Side<'_> {
         let chosen: BTreeSet<_> = resolved
             .flat_map(|all| if all.is_disjoint(&listened) { all.clone() } else { all & &listened })
             .collect();
+
         // A name that stands for no address of this host may lead to it by NAT, so the listeners are the best guess.
         if chosen.is_empty() { listened } else { chosen }
     }
 
+    /// Keeps the `present` listeners that are still usable, and adds each needed listener that they do not cover.
     fn merge(&self, present: &Urls, is_default: bool, facts: &HostFacts) -> Urls {
         let needed = &if is_default { self.narrowed(present, facts) } else { self.wanted.clone() };
         let machine = &facts.machine;
+
         let is_dropped = |url: &Url| {
             self.before.is_some_and(|before| before.contains(url)) && !needed.contains(url)
         };
         let usable = present.iter().filter(|url| machine.has_address(url.host()));
         let mut kept: Vec<Url> = usable.filter(|url| !is_dropped(url)).cloned().collect();
         kept.retain(|url| is_default || !has_other_scheme(url, needed));
+
         let mut added = Vec::new();
         for wanted in needed {
             // If the advertised URL has a host name or is behind NAT, the default listen URL is only a guess.
@@ -158,10 +168,12 @@ impl Side<'_> {
                 added.push(wanted.clone());
             }
         }
+
         added.into_iter().chain(kept).collect()
     }
 }
 
+/// Whether two listeners would compete for the same address and port.
 fn collides(one: &Url, other: &Url) -> bool {
     one.port() == other.port() && (one.is_at(other) || one.is_wildcard() || other.is_wildcard())
 }

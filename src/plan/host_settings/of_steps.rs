@@ -1,4 +1,4 @@
-//! Which settings each step of a plan gives, restores and removes.
+//! Which settings each step of a plan sets, restores and removes.
 
 use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
@@ -13,7 +13,7 @@ use crate::plan::document::Document;
 use crate::topology::{MemberSpec, identity};
 
 impl Document {
-    /// `None`: the plan does not compare settings with the record.
+    /// Returns the recorded settings that the plan compares the file with, or `None` if it makes no such comparison.
     pub(crate) const fn settings_base(&self) -> Option<&SettingsBase> {
         self.requires.sync_settings.as_ref()
     }
@@ -28,7 +28,7 @@ impl Document {
         }
     }
 
-    /// The same for people. etcd reports its quota, so that old value needs no record.
+    /// Returns the changed settings to display for a step. The old quota comes from etcd itself, so it needs no record.
     pub(crate) fn shown_settings(&self, step: &Step) -> Vec<ChangedSetting> {
         let mut shown = self.changed_settings(step);
 
@@ -112,7 +112,7 @@ impl Document {
         managed
     }
 
-    /// The originals that a step gives back to its member.
+    /// Returns the original values that a step restores on its member.
     pub(crate) fn restored_settings(&self, step: &Step) -> Values {
         let entry = self.topology.member(&step.action.member);
         match (self.settings_base(), self.settings_owner(step), entry) {
@@ -142,14 +142,16 @@ impl Document {
         originals
     }
 
-    /// The restarts of the peers from which a new member may copy its settings, before they get the file's.
+    /// If `step` first starts a new member, returns the restarts of its peers. The member may inherit a peer's settings
+    /// from before that restart.
     fn peers_to_copy(&self, step: &Step) -> impl Iterator<Item = &Step> {
         let copies = self.topology.driver.capabilities().probes_hosts
             && self.is_first_start_of_learner(step);
         self.steps.iter().filter(move |peer| copies && peer.op().restarts())
     }
 
-    /// The member under whose id the record has the settings that a step finds on its host.
+    /// Returns the member id under which the settings of a step's host are recorded: that of the member replaced on the
+    /// same host, or else the step's own.
     pub(crate) fn settings_owner(&self, step: &Step) -> Option<MemberId> {
         self.predecessor(step).or(step.member_id)
     }

@@ -20,7 +20,8 @@ use crate::plan::repairs::may_be_down_for_its_settings;
 use crate::plan::request::{Request, Task};
 use crate::topology::Topology;
 
-/// What each member was last given, if the file compares that.
+/// Returns the settings last applied to each member, with the reverts decided. Returns `None` if `policy.syncSettings`
+/// is off, the task starts no member, or the record could not be read.
 pub(crate) fn record(
     topology: &Topology,
     seen: &Recording,
@@ -30,6 +31,7 @@ pub(crate) fn record(
     if !request.syncs_settings || !may_start || seen.evidence.unread_keys.is_some() {
         return None;
     }
+
     let mut base = seen.evidence.recorded_settings();
     if let Some((intent, pairing)) =
         seen.evidence.intent.as_ref().zip(pair(topology, &seen.live).ok())
@@ -38,16 +40,18 @@ pub(crate) fn record(
             base.given.recall_listeners(live.id, entry, &intent.settings, &intent.listeners);
         }
     }
+
     reverts::decide(&mut base, topology, seen, request);
     Some(base)
 }
 
-/// If the file has the policy, every plan that may start a member shows the settings that it changes, and records them.
+/// Adds the recorded settings to the draft. With `policy.syncSettings`, every plan that may start a member shows the
+/// settings that it changes, and records them.
 pub(crate) fn add_record(draft: &mut Draft, seen: &Recording, request: &Request) {
     draft.requires.sync_settings = record(&draft.topology, seen, request);
 }
 
-/// The members to restart for their settings, by the record and by the hosts.
+/// Returns the members to restart because their settings differ from the file, according to the record or the hosts.
 pub(crate) fn drifted(
     draft: &mut Draft,
     seen: &Recording,
@@ -57,7 +61,7 @@ pub(crate) fn drifted(
     let begun = request.change().and_then(|change| change.begun_restarts.as_ref());
     Ok(match begun.filter(|_| on_hosts.mode != Mode::Sync) {
         Some(begun) if on_hosts.mode == Mode::Refresh && !request.syncs_settings => begun.clone(),
-        // The record in the intent has what the hosts showed then.
+        // The intent's record already includes what the hosts showed when that apply began.
         Some(begun) => &compare(draft, seen, request, &SettingsSync::default())? & begun,
         None => {
             &compare(draft, seen, request, on_hosts)? | &on_hosts.restarts.keys().cloned().collect()
@@ -65,7 +69,8 @@ pub(crate) fn drifted(
     })
 }
 
-/// Corrects the record by what the members and the hosts show. Returns the members whose record differs from the file.
+/// Corrects the record with what the members and hosts report, and returns the members to restart because their record
+/// differs from the file.
 fn compare(
     draft: &mut Draft,
     seen: &Recording,
@@ -76,6 +81,7 @@ fn compare(
     if !request.syncs_settings || !matches!(request.task, Task::Change(_) | Task::Bootstrap) {
         return Ok(restarts);
     }
+
     if let Some(unread) = &seen.evidence.unread_keys {
         // The record must not block the repair of a cluster that serves no keys.
         let alarms = [Disturbance::Corrupt, Disturbance::Inconsistent];
@@ -87,12 +93,14 @@ fn compare(
         draft.add([Finding::warning(code::OTHER_SETTINGS, message)]);
         return Ok(restarts);
     }
+
     let mut base = draft.requires.sync_settings.take().unwrap_or_default();
     let is_refresh = on_hosts.mode == Mode::Refresh;
     for (entry, live) in pair(&draft.topology, &seen.live)?.kept {
         let differs = |base: &SettingsBase| !base.changes(Some(live.id), entry).is_empty();
         // Without a record, only the host can show a difference.
         let is_left_to_host = is_refresh && !base.given.0.contains_key(&live.id);
+
         correct_quota(&mut base.given, live);
         if seen.evidence.databases.get(live).is_some_and(|database| database.has_no_quota)
             && entry.host.env.get(QUOTA).is_some_and(|it| quota_setting(Some(it)).is_some())
@@ -103,6 +111,7 @@ fn compare(
             }
             base.given.insert(live.id, key, Some("-1"));
         }
+
         if on_hosts.matching.contains(&live.id) && differs(&base) {
             reverts::add_found_originals(&mut base, live.id, entry, &draft.topology, seen);
             base.mark_found(live.id, entry);
@@ -111,16 +120,19 @@ fn compare(
             let entry = base.with_originals(live.id, entry);
             base.given.disprove(live.id, &entry, drifted);
         }
+
         let may_restart = live.health.may_run() || may_be_down_for_its_settings(live, seen);
         if differs(&base) && !is_left_to_host && may_restart {
             restarts.insert(entry.name.clone());
         }
     }
+
     draft.requires.sync_settings = Some(base);
     Ok(restarts)
 }
 
-/// etcd shows its quota, and what it shows counts. A quota is often raised during an alarm, when nothing can be recorded.
+/// Replaces the recorded quota with the one that etcd reports. A quota is often raised during an alarm, when nothing
+/// can be recorded.
 fn correct_quota(given: &mut GivenSettings, live: &LiveMember) {
     let recorded = given.0.get_mut(&live.id).and_then(|given| given.get_mut(&Key::named(QUOTA)));
     if let (Some(Some(recorded)), Some(quota)) = (recorded, live.quota)
@@ -130,11 +142,12 @@ fn correct_quota(given: &mut GivenSettings, live: &LiveMember) {
     }
 }
 
-/// A warning for each member that keeps other settings because it is down.
+/// Returns a warning for each member that does not get the file's settings because it is down.
 pub(crate) fn left_out(plan: &Document) -> Vec<Finding> {
     let Some(base) = plan.settings_base().filter(|_| !plan.is_recovery()) else {
         return Vec::new();
     };
+
     let kept = plan.changes.iter().filter(|change| {
         change.kind == ChangeKind::Keep && plan.live(change).is_none_or(|it| !it.health.may_run())
     });
@@ -150,8 +163,8 @@ pub(crate) fn left_out(plan: &Document) -> Vec<Finding> {
     warnings.collect()
 }
 
-/// The topology with the settings that it has dropped. A probe of a host reports only those variables, besides etcd's own,
-/// that the topology names.
+/// Adds the reverts of dropped settings to the topology's entries, so that host probes report them. Besides etcd's own
+/// variables, a probe reports only those that the topology names.
 pub(crate) fn with_reverts(
     mut topology: Topology,
     live: &Observation,
@@ -160,6 +173,7 @@ pub(crate) fn with_reverts(
     let kept = pair(&topology, live).map(|pairing| pairing.kept).unwrap_or_default();
     let ids: BTreeMap<_, _> =
         kept.into_iter().map(|(entry, live)| (entry.name.clone(), live.id)).collect();
+
     for entry in &mut topology.members {
         if let Some(id) = ids.get(&entry.name) {
             *entry = base.with_reverts(*id, entry);

@@ -19,13 +19,14 @@ impl Renaming {
         }
     }
 
-    /// Without the pairs that turn an address into a name.
+    /// Removes the pairs that would replace an IP address with a host name.
     pub(super) fn keeping_addresses(mut self) -> Self {
         let is_address = |word: &str| word.parse::<IpAddr>().is_ok();
         self.0.retain(|(old, new)| !is_address(old) || is_address(new));
         self
     }
 
+    /// Replaces each old word in `text` with its new word.
     pub(crate) fn apply(&self, text: &str) -> String {
         let (mut renamed, mut rest, mut is_in_word) = (String::new(), text, false);
         while let Some(next) = rest.chars().next() {

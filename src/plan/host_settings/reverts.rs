@@ -52,7 +52,7 @@ pub(super) fn decide(
     }
 }
 
-/// Decides the reverts of a recovery. Only the hosts know them, because the record is in the cluster that is down.
+/// Decides the reverts of a recovery from the hosts alone, because the record is stored in the cluster that is down.
 pub(in crate::plan) fn decide_in_outage(draft: &mut Draft, seen: &Recording, request: &Request) {
     if !draft.is_recovery() || !request.syncs_settings || !keeps_originals(&draft.topology) {
         return;
@@ -123,7 +123,8 @@ pub(super) fn add_found_originals(
     }
 }
 
-/// A job for each member that may have obsolete originals, because the plan has settled a setting without a start.
+/// Returns jobs that clean up obsolete original values on the hosts. A member needs one if the plan resolves one of its
+/// settings without starting it.
 pub(crate) fn cleanup_jobs(plan: &Document) -> Vec<Job> {
     let Some(base) = plan.settings_base() else { return Vec::new() };
     let has_read_hosts = plan.sites().is_some() || plan.topology.driver.capabilities().runs_locally;
@@ -184,7 +185,7 @@ fn probed_settings(sites: &Sites, id: MemberId) -> Option<HostSettings> {
     sites.of_member(id)?.facts().ok()?.host_settings()
 }
 
-/// One member whose reverts are decided.
+/// The inputs for deciding which of one member's settings to revert.
 struct MemberReverts<'a> {
     id: MemberId,
     entry: &'a MemberSpec,
@@ -217,7 +218,8 @@ impl MemberReverts<'_> {
         }
     }
 
-    /// Corrects the record by the host's originals. It misses the starts that had no quorum, and is lost in a restore.
+    /// Corrects the record with the original values stored on the host. The record misses starts made without a quorum,
+    /// and is lost in a restore.
     fn add_unrecorded(&self, base: &mut SettingsBase, host: &HostSettings) {
         let id = self.id;
         for (key, original) in host.originals.iter().filter(|(_, it)| !it.is_overwritten) {
@@ -254,8 +256,10 @@ impl MemberReverts<'_> {
         }
     }
 
-    /// Listeners come back only if the file omits their field, and they still serve the member's URLs. Otherwise the
-    /// URLs that the file has dropped are closed.
+    /// Whether a dropped setting may get its original value back.
+    ///
+    /// Listen URLs may only if the file omits their field, and the original ones still serve the member's URLs.
+    /// Otherwise the URLs that the file has dropped are closed.
     fn may_restore(&self, key: &Key, original: &str) -> bool {
         if !is_listener(key) {
             return true;
@@ -279,7 +283,8 @@ impl MemberReverts<'_> {
     }
 }
 
-/// Refuses the reverts of a plan from the record, or of a saved plan, that the hosts contradict.
+/// Refuses a plan whose reverts contradict what the hosts have. This can happen to a saved plan, or to one made only
+/// from the record.
 pub(in crate::plan) fn check_hosts(plan: &Document, sites: &Sites) -> Option<Finding> {
     let base = plan.settings_base().filter(|_| keeps_originals(&plan.topology))?;
     let mut differences = Vec::new();
@@ -310,14 +315,15 @@ pub(in crate::plan) fn check_hosts(plan: &Document, sites: &Sites) -> Option<Fin
     Some(if plan.is_recovery() { refusal.help("plan again") } else { refusal.help(refresh_hint()) })
 }
 
-/// The way on if the hosts contradict the recorded originals.
+/// Builds the hint to run `apply --refresh`, for when the hosts contradict the recorded originals.
 pub(crate) fn refresh_hint() -> Hint {
     Hint::when("to plan from the hosts, and correct the record")
         .run(Verb::Apply.with([Flag::Refresh]))
         .planned()
 }
 
-/// Warns of the TLS settings that come back. They may name a retired CA, or allow what has been forbidden since.
+/// Warns if the plan restores original TLS settings. They may name a retired CA, or allow what has since been
+/// forbidden.
 pub(in crate::plan) fn tls_warning(plan: &Document) -> Option<Finding> {
     let words = ["TLS", "CIPHER", "CERT_AUTH", "CERT_ALLOWED", "SAN_VERIFICATION"];
     let is_tls =

@@ -1,6 +1,7 @@
 //! What follows from comparing the hosts with the file: which members restart, and which differences remain.
 //!
-//! Drift never blocks a repair. What a plan cannot correct refuses it only if it has nothing else to do.
+//! Drift never blocks a repair. Drift that cannot be corrected causes a refusal only if the plan has nothing else to
+//! do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,8 @@ use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 const WITHOUT_HOSTS: &str = "to plan without reading the hosts: `--no-refresh`";
 
-/// The comparison of all members. A change of settings is a restart whose diff is in the section `hosts`.
+/// The result of comparing every member's host with the file. A change of settings becomes a restart, whose diff is in
+/// the plan's `hosts` section.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SettingsSync {
     pub mode: Mode,
@@ -32,31 +34,31 @@ pub(crate) struct SettingsSync {
     unresolved: Vec<Unresolved>,
 }
 
-/// Whether drift on a host is planned.
+/// Whether a plan corrects drift on the hosts, or only reports it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// It is only reported.
+    /// Drift is only reported.
     #[default]
     Report,
-    /// `policy.refresh`, or `--refresh`.
+    /// Drift is corrected where possible: `policy.refresh`, or `--refresh`.
     Refresh,
     /// `--sync-settings`, which refuses any plan if a running member cannot be compared.
     Sync,
 }
 
-/// What stands between one member and the file.
+/// A member whose drift no step corrects, or whose host could not be compared with the file.
 #[derive(Clone, Debug)]
 struct Unresolved {
-    /// For a plan that has nothing else to do.
+    /// The finding to report if the plan has nothing else to do.
     refusal: Finding,
-    /// For any other plan. `None`: it is refused too.
+    /// The finding to report if the plan has other work. If `None`, that plan is refused too.
     warning: Option<Finding>,
     member: MemberId,
 }
 
-/// One member, and what it is compared with.
+/// The inputs for comparing one member's host with the file.
 struct Subject<'a> {
-    /// With the original or an empty value for each setting that the file has dropped.
+    /// The member's entry, plus the original or an empty value for each setting that the file has dropped.
     entry: MemberSpec,
     /// The listeners that the file has dropped.
     closed: Urls,
@@ -67,7 +69,8 @@ struct Subject<'a> {
 }
 
 impl SettingsSync {
-    /// `record` has what the members were last given, if the file compares that.
+    /// Compares each member's host with the file. `record` holds the settings last applied, if `policy.syncSettings` is
+    /// on.
     pub(crate) fn new(
         topology: &Topology,
         seen: &Recording,
@@ -82,6 +85,7 @@ impl SettingsSync {
             }
             (false, _) => Mode::Report,
         };
+
         let (mut sync, intent) = (Self { mode, ..Self::default() }, seen.evidence.intent.as_ref());
         let begun = intent.map(Intent::restarts).unwrap_or_default();
         for site in seen.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
@@ -97,9 +101,11 @@ impl SettingsSync {
                 &seen.live,
             );
         }
+
         if change.reboots {
             (sync.restarts, sync.unresolved) = Default::default();
         }
+
         // Repeating the command continues the same change, even for members whose settings are already written.
         if mode == Mode::Sync
             && intent.is_some_and(|it| it.topology_digest == json::digest(topology))
@@ -108,18 +114,22 @@ impl SettingsSync {
                 sync.restarts.entry(name).or_default();
             }
         }
+
         sync
     }
 
-    /// A refresh that restarts only these members for drift. `None`: it has no others.
+    /// Returns a copy that restarts only `members` for drift. Returns `None` if that changes nothing, or this is not a
+    /// refresh.
     pub(crate) fn only(&self, members: &BTreeSet<Name>) -> Option<Self> {
         let mut less = self.clone();
         less.restarts.retain(|name, _| members.contains(name));
         (self.mode == Mode::Refresh && less.restarts != self.restarts).then_some(less)
     }
 
-    /// The findings about what remains. `is_handled` says whether the plan starts or removes a member: the checks of
-    /// those steps judge its host.
+    /// Returns the refusals and warnings for the unresolved differences.
+    ///
+    /// `is_handled` says whether the plan starts or removes a member. Such a member gets no warning, because the checks
+    /// of those steps cover its host.
     pub(crate) fn findings(
         &self,
         is_empty: bool,
@@ -132,6 +142,7 @@ impl SettingsSync {
         self.unresolved.iter().filter_map(finding).collect()
     }
 
+    /// Compares one member's host with the file, and records a match, a restart or an unresolved difference.
     fn compare(
         &mut self,
         Subject { entry, closed, live, site, was_restarted }: &Subject<'_>,
@@ -157,13 +168,16 @@ impl SettingsSync {
             }
             (Err(_), _) => return,
         };
+
         if let Some(relocation) = &facts.relocation {
             return self.leave(member, relocation.refusal(name, cluster));
         }
+
         let may_restart = live.health.may_run() || *was_restarted || facts.may_crash_again();
         if self.mode == Mode::Report || !may_restart {
             return;
         }
+
         let down = cluster.down().next().and_then(|id| cluster.member(id));
         let drift = Drift::between(entry, closed, facts);
         let stored = HostFacts { process: None, ..facts.clone() };
@@ -171,6 +185,7 @@ impl SettingsSync {
             facts.stored.is_some() && Drift::between(entry, closed, &stored).from_file.is_empty();
         let may_write = topology.host.settings == SettingsPolicy::Write && facts.stored.is_some();
         let differs = Finding::refusal("E0524", drift.headline(name)).details(drift.lines());
+
         if facts.settings().is_none() && !entry.host.env.is_empty() {
             let why = facts
                 .not_understood
@@ -212,10 +227,12 @@ impl SettingsSync {
         }
     }
 
+    /// Records a problem that refuses any plan.
     fn refuse(&mut self, member: MemberId, refusal: Finding) {
         self.unresolved.push(Unresolved { refusal, warning: None, member });
     }
 
+    /// Records a problem that refuses an otherwise empty plan, and is only a warning in any other.
     fn leave(&mut self, member: MemberId, refusal: Finding) {
         let warning = Finding {
             severity: Severity::Warning,
@@ -226,13 +243,13 @@ impl SettingsSync {
     }
 }
 
-/// The members that an unfinished apply of this file restarts. `None`: there is no such apply.
+/// Returns the members that an unfinished apply of this file restarts, or `None` if there is no such apply.
 pub(crate) fn begun_restarts(topology: &Topology, seen: &Recording) -> Option<BTreeSet<Name>> {
     let intent = seen.evidence.intent.as_ref().filter(|intent| !intent.is_upkeep())?;
     (intent.topology_digest == json::digest(topology)).then(|| intent.restarts())
 }
 
-/// A plan that repairs a member is never refused for drift.
+/// Adds hints for repairing the member that is down. A plan that repairs a member is never refused for drift.
 fn with_repairs(finding: Finding, down: &LiveMember) -> Finding {
     finding.help(format!("bring back {down}, and run the same command again")).help(NEW_HOST)
 }

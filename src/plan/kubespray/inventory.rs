@@ -12,9 +12,9 @@ use crate::topology::MemberSpec;
 /// A member's host in the inventory.
 struct InventoryHost<'a> {
     entry: &'a MemberSpec,
-    /// Absent if no certificate shows it.
+    /// The host's name in the inventory, if the path of its certificate shows it.
     inventory_hostname: Option<String>,
-    /// Absent if the host's settings are unknown.
+    /// The host's Ansible variables, or `None` if its settings are unknown.
     variables: Option<Variables>,
 }
 

@@ -18,7 +18,7 @@ pub(super) type Variables = BTreeMap<&'static str, Value>;
 
 pub(super) const MEMBER_NAME: &str = "etcd_member_name";
 
-/// The settings that both files always have, with their variables.
+/// The settings that the main and the events environment file always have, each with its Ansible variable.
 const IN_BOTH_FILES: &[(&str, &str)] = &[
     ("ETCD_AUTO_COMPACTION_RETENTION", "etcd_compaction_retention"),
     ("ETCD_CLIENT_CERT_AUTH", "etcd_secure_client"),

@@ -1,4 +1,4 @@
-//! Keeps the dependencies of steps right when the steps are put together outside the graph.
+//! Helpers that maintain step dependencies when steps are inserted or chained without the dependency graph.
 
 use crate::plan::{Dependency, Step};
 
@@ -16,12 +16,14 @@ pub(crate) fn splice(steps: &mut Vec<Step>, done: usize, mut step: Step, why: Ne
             dependency.step += 1;
         }
     }
+
     if done > 0 {
         step.depends_on.push(Dependency { step: done, reason: why.after_previous.into() });
     }
     if let Some(next) = steps.get_mut(done) {
         next.depends_on.push(Dependency { step: done + 1, reason: why.before_next.into() });
     }
+
     steps.insert(done, step);
 }
 

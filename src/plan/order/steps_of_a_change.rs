@@ -24,11 +24,11 @@ pub struct Sequence<'a> {
     pub wanted: Option<&'a MemberSpec>,
     /// The live member; `None` if it is new.
     pub live: Option<&'a LiveMember>,
-    /// What is done, in order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
 }
 
-/// One sequence for each member that the change is about.
+/// Returns the steps of a change, as one sequence per member. A replacement has two: one joins, and one leaves.
 pub fn sequences<'a>(change: &'a Change, plan: &'a Plan) -> Vec<Sequence<'a>> {
     let sequence = |wanted, live, steps| Sequence { change, wanted, live, steps };
     let (wanted, live) = (plan.wanted(change), plan.live(change));
@@ -37,13 +37,15 @@ pub fn sequences<'a>(change: &'a Change, plan: &'a Plan) -> Vec<Sequence<'a>> {
     {
         return vec![sequence(wanted, live, stay(change, new, old, &plan.topology))];
     }
+
     let joining = wanted.map(|new| sequence(wanted, None, join(new)));
     let leaving = live.map(|old| sequence(None, live, leave(change, old, plan)));
     joining.into_iter().chain(leaving).collect()
 }
 
 impl Sequence<'_> {
-    /// Whether the member leaves, its host may be gone too, and no other member needs its place.
+    /// Whether this removes a dead or unreachable member whose address and directory no other member needs. Its host
+    /// may be gone too.
     pub fn may_be_gone(&self, topology: &Topology) -> bool {
         let Some(old) = self.live.filter(|_| self.wanted.is_none()) else { return false };
         matches!(old.health, Health::Dead | Health::Unknown)
@@ -79,6 +81,7 @@ fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
     } else {
         "a removed etcd exits, and systemd would restart it"
     };
+
     steps(
         &change.member,
         [
@@ -89,6 +92,7 @@ fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
     )
 }
 
+/// Returns the steps for a member that keeps its id.
 fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology) -> Vec<Step> {
     use ChangeKind::{Keep, Move, Readdress, Rename, Restart, Upgrade};
 

@@ -21,7 +21,7 @@ use crate::plan::order::steps_of_a_change::{Sequence, sequences};
 use crate::plan::{Dependency, Plan, Step};
 use crate::topology::Topology;
 
-/// The steps of each member, and what must come first.
+/// The dependency graph. A node holds one member's steps, and an edge holds the reason why its source comes first.
 pub type Graph<'a> = DiGraph<Sequence<'a>, &'static str>;
 
 /// Nodes in their order, each with its steps.
@@ -44,7 +44,7 @@ enum Phase {
     Restart,
 }
 
-/// The steps of all changes, in the preferred order, with an edge wherever one must wait.
+/// Builds the dependency graph of all changes, with its nodes in the preferred order. Refuses a cycle.
 pub fn required(plan: &Plan) -> Result<Graph<'_>, Finding> {
     with_first_restarts(plan, &[])
 }
@@ -66,15 +66,18 @@ pub(crate) fn with_first_restarts<'p>(
         let turn = (phase == Phase::Restart).then_some(ahead);
         (phase, answers, turn, is_leader, is_learner != (phase == Phase::Restart))
     });
+
     let mut graph = Graph::new();
     for sequence in changes.into_iter().flat_map(|change| sequences(change, plan)) {
         if !sequence.steps.is_empty() {
             graph.add_node(sequence);
         }
     }
+
     free_places_first(&mut graph, &plan.topology);
     vote_before_the_old_one_leaves(&mut graph);
     correct_addresses_first(&mut graph, plan);
+
     if is_cyclic_directed(&graph) {
         return Err(Finding::refusal("E0350", "members would take over each other's addresses or directories, so no order of steps works")
             .help("give one of them another host or other ports first, then plan again"));
@@ -98,6 +101,7 @@ fn phase(change: &Change, plan: &Plan) -> Phase {
     let is_half_moved = wanted.zip(live).is_some_and(|(new, old)| {
         new.peer_urls == old.peer_urls && !old.peer_urls.shares_host(&old.client_urls)
     });
+
     match change.kind {
         kind if is_down && kind.removes() => Phase::DeadLeave,
         kind if loses_vote_first && kind.removes() => Phase::Shrink,
@@ -118,6 +122,7 @@ fn phase(change: &Change, plan: &Plan) -> Phase {
     }
 }
 
+/// Adds edges so that a member frees its address or directory before another member uses it.
 fn free_places_first(graph: &mut Graph<'_>, topology: &Topology) {
     for leaving in graph.node_indices() {
         for coming in graph.node_indices().filter(|coming| *coming != leaving) {
@@ -134,7 +139,8 @@ fn free_places_first(graph: &mut Graph<'_>, topology: &Topology) {
     }
 }
 
-/// Adds no edge if the new member waits, directly or indirectly, for the old member's place.
+/// Orders each replacement so that the new member joins before the healthy old voter leaves. Adds no edge if the new
+/// member waits, directly or indirectly, for the old member's place.
 fn vote_before_the_old_one_leaves(graph: &mut Graph<'_>) {
     for (joining, leaving) in graph.node_indices().zip(graph.node_indices().skip(1)) {
         let (new, old) = (&graph[joining], &graph[leaving]);
@@ -151,15 +157,19 @@ fn vote_before_the_old_one_leaves(graph: &mut Graph<'_>) {
     }
 }
 
+/// Orders corrections of peer URLs before joins.
+///
 /// A new member connects to the peer URLs in the member list, and never joins if the leader's URLs are wrong. Adds no
 /// edge if the correction itself waits for the new member.
 fn correct_addresses_first(graph: &mut Graph<'_>, plan: &Plan) {
     let is_unstarted =
         |member: &LiveMember| member.role == Role::Learner && member.health == Health::Unstarted;
+
     for corrected in graph.node_indices() {
         if !may_be_listed_wrongly(&graph[corrected], plan) {
             continue;
         }
+
         for joining in graph.node_indices() {
             let joins =
                 graph[joining].wanted.is_some() && graph[joining].live.is_none_or(is_unstarted);
@@ -196,6 +206,7 @@ pub fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step>
             graph.add_edge(*before, *after, preference(&graph, *before, *after, plan));
         }
     }
+
     let mut all: Vec<Step> = backup(plan).filter(|_| !order.is_empty()).into_iter().collect();
     let mut last_step = BTreeMap::new();
     for (node, steps) in order {
@@ -210,6 +221,7 @@ pub fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step>
         if depends_on.is_empty() && !all.is_empty() {
             depends_on.push(Dependency { step: 1, reason: "a backup comes first".into() });
         }
+
         for step in steps {
             all.push(Step { depends_on, ..step });
             let reason = "a member goes through its steps in order".into();
@@ -217,11 +229,12 @@ pub fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Vec<Step>
         }
         last_step.insert(node, all.len());
     }
+
     all
 }
 
-/// The host of a dead member may be gone too, so its clean-up comes last. An edge from the node to itself
-/// makes the clean-up depend on the node's first step, the removal.
+/// Moves the cleanup of dead members' hosts to the end, because those hosts may be gone too. An edge from the node to
+/// itself makes the cleanup depend on the node's first step, the removal.
 fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) {
     let mut clean_ups = Order::new();
     for (node, steps) in &mut *order {

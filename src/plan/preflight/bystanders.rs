@@ -1,4 +1,5 @@
-//! What the hosts show besides the steps: drift from the file, and whatever would break a member's next start or boot.
+//! Checks of the hosts beyond the plan's steps: drift from the file, and anything that would break a member's next
+//! start.
 
 use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint};
@@ -14,7 +15,8 @@ use crate::plan::start_obstacles::{self, Cause, Occasion, Start, as_warning, obs
 use crate::topology::MemberSpec;
 
 impl Reviewer<'_> {
-    /// A host that is off and only has a dead member to clean up never blocks the repair of the cluster.
+    /// Checks the host of each current member for drift, and for problems at its next start. An unreachable host that
+    /// only has a dead member to clean up never blocks the repair of the cluster.
     pub(super) fn of_members(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for live in &self.plan.base.members {
@@ -28,11 +30,13 @@ impl Reviewer<'_> {
                     continue;
                 }
             };
+
             let is_started = jobs().any(Job::starts);
             let forced = start_obstacles::forced(&site.host, &live.to_string(), facts);
             findings.extend(
                 forced.filter(|_| !is_started).map(|it| as_warning(code::FORCED_AT_NEXT_START, it)),
             );
+
             let entry = site.entry.as_ref().and_then(|name| self.plan.topology.member(name));
             let Some(entry) = entry else { continue };
             if jobs().next().is_none() && live.health.may_run() {
@@ -48,6 +52,7 @@ impl Reviewer<'_> {
                 ));
             }
         }
+
         findings
     }
 
@@ -70,8 +75,9 @@ impl Reviewer<'_> {
         ignored
     }
 
-    /// Checks a member that the plan does not change, with the settings of its host. etcd reads its certificate at each
-    /// handshake, so this check may also show why a member is unreachable.
+    /// Warns if a member that the plan does not change would fail to start with its host's settings.
+    ///
+    /// etcd reads its certificate at each handshake, so this check may also show why a member is unreachable.
     fn of_next_boot(
         &self,
         entry: &MemberSpec,
@@ -92,6 +98,7 @@ impl Reviewer<'_> {
             cluster: Some(self.plan.base.cluster_id),
             ..Job::start(live.to_string().into(), at)
         };
+
         let start = Start {
             occasion: Occasion::AfterBoot,
             topology: &self.plan.topology,
@@ -103,6 +110,7 @@ impl Reviewer<'_> {
             peers: &[],
             awaits_install: false,
         };
+
         // A peer that is down looks like a fault of the network.
         let found = obstacles(&start).into_iter().filter(|obstacle| {
             obstacle.is_certain()
@@ -132,12 +140,14 @@ impl Reviewer<'_> {
         (!plan.is_refused()).then_some(finding)
     }
 
+    /// Warns if a host's settings differ from the file, were changed after etcd started, or could not be compared.
     fn of_drift(&self, entry: &MemberSpec, facts: &HostFacts, is_started: bool) -> Vec<Finding> {
         let name = &entry.name;
         if let Some(relocation) = facts.relocation.as_ref().filter(|_| !is_started) {
             return as_warning(code::OTHER_SETTINGS, relocation.refusal(name, &self.plan.base))
                 .into();
         }
+
         let (drift, mut findings) = (Drift::between(entry, &Urls::default(), facts), Vec::new());
         if !drift.from_file.is_empty() && !is_started && !self.plan.is_refused() {
             let help = match facts.process {
@@ -153,10 +163,12 @@ impl Reviewer<'_> {
                 Finding::warning(code::OTHER_SETTINGS, message).details(drift.lines()).help(help),
             );
         }
+
         if !drift.pending.is_empty() {
             let message = format!("the settings of {name} were changed after it started");
             findings.push(Finding::warning(code::PENDING_SETTINGS, message).details(drift.pending));
         }
+
         if facts.settings().is_none() && !entry.host.env.is_empty() && !is_started {
             let message = format!("the settings of {name} were not compared");
             findings.push(Finding::warning("W0514", message).detail(

@@ -10,7 +10,8 @@ use crate::plan::job::Job;
 use crate::plan::preflight::Reviewer;
 use crate::plan::purpose::Purpose;
 
-/// Prints a `kubeadm join` for a control-plane host. If the upload fails, it prints none, and not that of a worker.
+/// The shell command that prints a `kubeadm join` for a control-plane host. If the certificate upload fails, it prints
+/// no join command, rather than a worker's.
 const PRINT_JOIN: &str = "sudo sh -c 'key=$(kubeadm certs certificate-key) && kubeadm init phase upload-certs --upload-certs --certificate-key $key && kubeadm token create --print-join-command --certificate-key $key'";
 
 impl Reviewer<'_> {
@@ -21,11 +22,13 @@ impl Reviewer<'_> {
             it.is_stopped && plan.paused_api_servers().all(|own| own.host != host)
         });
         let mut findings: Vec<_> = left.iter().map(|(host, it)| it.still_stopped(host)).collect();
+
         // The steps of a recovery show what happens to each of them.
         if !plan.is_recovery() && !hosts.api_servers().is_empty() {
             findings.extend(hosts.0.iter().filter_map(|site| self.loss_for_good(site)));
             findings.extend(self.losses_for_a_while());
         }
+
         // A certificate that has expired goes unnoticed until a restart ends the open connections.
         if plan.steps.iter().any(|step| step.op().starts()) {
             let broken =
@@ -43,27 +46,32 @@ impl Reviewer<'_> {
         if !is_fresh || !job.is_new() || self.plan.purpose() != Purpose::Change {
             return None;
         }
+
         let serves =
             |site: &&Site| self.member_at(site).is_some_and(|it| it.health == Health::Healthy);
         let peer = self.hosts.0.iter().filter(|site| site.api_server().is_some()).find(serves)?;
+
         let (host, entry) = (&job.place().host, job.entry.as_ref()?);
         let message = format!("`{host}` has to join the control plane with `kubeadm join`");
         let mut finding = Finding::refusal("E0575", message).detail(format!(
             "its kubelet runs no pod until then, and kubeadm itself adds the member {}",
             entry.name
         ));
+
         let earlier = self.plan.steps.iter().filter(|step| Some(step.id) < job.step);
         for removal in earlier.filter(|step| step.op() == Op::Remove) {
             let old = removal.member_id.and_then(|id| self.plan.base.member(id)?.name.as_ref());
             let delete = old.map(|name| shell_words::join(["kubectl", "delete", "node", name]));
             finding.help.extend(delete.map(|it| format!("delete the old Node: `{it}`").into()));
         }
+
         let name = entry.peer_urls.first()?.canonical_host();
         let address = facts.resolved.get(&name).and_then(|own| own.first()).unwrap_or(&name);
         let flags = ["--node-name", &entry.name, "--apiserver-advertise-address", address];
         let flags = shell_words::join(flags);
         let is_compared = entry.host.env.is_empty() || self.plan.settings_base().is_some();
         let sync = (!is_compared).then_some(Flag::Refresh);
+
         Some(
             finding
                 .help(format!("print the join command on `{}`: `{PRINT_JOIN}`", peer.host))
@@ -74,7 +82,10 @@ impl Reviewer<'_> {
         )
     }
 
-    /// kubeadm needs every member to answer, so the steps before its join are worth doing. `None`: there are none.
+    /// Warns that `apply` stops before a join that kubeadm must perform.
+    ///
+    /// Returns `None` if nothing but maintenance comes before the join. Earlier steps are worth doing, because kubeadm
+    /// needs every member to answer.
     pub(super) fn stop_for_kubeadm(&self, job: &Job) -> Option<Finding> {
         let (steps, member) = (&self.plan.steps, &job.member);
         let add = self.plan.steps_of(member).find(|it| matches!(it.op(), Op::AddLearner { .. }))?;
@@ -91,11 +102,13 @@ impl Reviewer<'_> {
         })
     }
 
+    /// Warns if the API server on this host may permanently lose its only etcd member.
     fn loss_for_good(&self, site: &Site) -> Option<Finding> {
         let (host, member) = (&site.host, self.member_at(site)?);
         if !self.leaves_for_good(member) {
             return None;
         }
+
         let message = match (site.api_server(), site.facts()) {
             (Some(server), _)
                 if self.others_of(server, member).all(|it| self.leaves_for_good(it)) =>
@@ -109,6 +122,7 @@ impl Reviewer<'_> {
             }
             _ => return None,
         };
+
         let finding = Finding::warning("W0574", message)
             .detail("without its member, an API server fails every request, and the Node stays in Kubernetes");
         if self.plan.purpose() == Purpose::Destroy {
@@ -121,6 +135,7 @@ impl Reviewer<'_> {
         )
     }
 
+    /// Warns of the API servers that are unavailable while a step takes their member down.
     fn losses_for_a_while(&self) -> Option<Finding> {
         let is_hit = |site: &&Site| {
             site.api_server().zip(self.member_at(site)).is_some_and(|(server, member)| {
@@ -131,6 +146,7 @@ impl Reviewer<'_> {
             })
         };
         let hit: Vec<_> = self.hosts.0.iter().filter(is_hit).map(|site| &*site.host).collect();
+
         let message = match hit[..] {
             [] => return None,
             [host] => format!("the API server on `{host}` is unavailable while its member is down"),

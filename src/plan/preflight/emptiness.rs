@@ -20,6 +20,7 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Sites) -> Vec<Finding> {
             Some(Err(why)) => return Some(why.clone().detail(NOT_SEEN)),
             None => return Some(unseen(entry)),
         };
+
         let (data, path) = (&facts.data, &facts.data.path);
         // A first start that fails leaves an empty database, which the next one renames.
         let is_retry = is_unborn(facts)
@@ -38,6 +39,7 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Sites) -> Vec<Finding> {
                 format!("`{path}/{aside}` contains old data that was renamed"),
             ));
         }
+
         match (data.state, data.owner) {
             (DataState::Empty, _) if data.is_guess => {
                 Some(unseen(entry).help("set the path of the member's data: `host.dataDir`"))
@@ -48,6 +50,7 @@ pub(crate) fn of_hosts(plan: &Plan, hosts: &Sites) -> Vec<Finding> {
             (state, None) => Some(has_data(entry, format!("`{path}` has {state}"))),
         }
     };
+
     plan.topology.members.iter().filter_map(problem).collect()
 }
 
@@ -68,6 +71,7 @@ pub fn of_disks(plan: &Plan, remains: &DiskInspections) -> Vec<Finding> {
         }
         Some(Some(found)) => of_cluster(plan, entry, found.disk.cluster),
     };
+
     remains
         .failures
         .values()
@@ -88,8 +92,10 @@ fn is_unborn(facts: &HostFacts) -> bool {
             .is_some_and(|token| token.starts_with(BOOTSTRAP_TOKEN))
 }
 
-/// An earlier run of this plan may have started the first member. Once another has joined, a cluster that does not answer
-/// is a case for `recover`: if the first member had lost its data, it would bootstrap the same cluster a second time.
+/// Refuses a host that has data of `cluster`, unless it is the first member's data from an earlier run of this plan.
+///
+/// Once another member has joined, a cluster that does not answer needs `recover`: if the first member had lost its
+/// data, it would bootstrap the same cluster a second time.
 fn of_cluster(plan: &Plan, entry: &MemberSpec, cluster: ClusterId) -> Option<Finding> {
     let is_first = plan.steps.first().is_some_and(|step| step.action.member == entry.name);
     (!is_first || cluster != plan.base.cluster_id)

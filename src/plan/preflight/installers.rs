@@ -17,7 +17,7 @@ use crate::plan::preflight::Reviewer;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PodInstaller {
     Kubeadm,
-    /// `etcd_deployment_type: kubeadm`.
+    /// kubespray with `etcd_deployment_type: kubeadm`.
     Kubespray,
 }
 
@@ -80,6 +80,7 @@ impl PodInstaller {
 }
 
 impl Reviewer<'_> {
+    /// Warns if the next run of kubespray or kubeadm would undo the plan's changes, and says how to prevent that.
     pub(super) fn of_installer(&self, written: &[MemberChanges]) -> Option<Finding> {
         let hosts = || self.hosts.0.iter().filter_map(|site| site.facts().ok());
         if let Some(file) = hosts().find_map(HostFacts::kubespray_file) {
@@ -125,6 +126,7 @@ impl Reviewer<'_> {
     fn of_kubeadm(&self, written: &[MemberChanges]) -> Finding {
         let mut finding = Finding::warning(code::UNDONE_BY_KUBEADM, "the next `kubeadm upgrade` may undo this change")
             .detail("kubeadm rewrites the manifests from the ClusterConfiguration: `kubectl -n kube-system edit cm kubeadm-config`");
+
         let mut changes = written.iter().flat_map(|member| &member.changes);
         let image = changes.find(|change| change.key == Key::IMAGE && change.from.is_some());
         if let Some((_, tag)) = image.and_then(|change| change.to.as_ref()?.rsplit_once(':')) {
@@ -132,6 +134,7 @@ impl Reviewer<'_> {
                 .detail("it replaces an etcd that is older than its own; it skips a newer one, and then renews none of etcd's certificates")
                 .help(format!("set `etcd.local.imageTag` to `{tag}`"));
         }
+
         let kept = client_urls(self.plan);
         let goes = |url: &Url| {
             let mut served =
@@ -147,6 +150,7 @@ impl Reviewer<'_> {
                 && self.jobs.iter().any(|job| job.keeps_down() && job.origin().host == site.host);
             site.api_server().is_some_and(|it| leaves || it.etcd_servers.iter().any(goes))
         };
+
         if self.hosts.0.iter().any(loses_a_server) {
             finding = finding.help(etcd_servers_hint(self.plan));
         }

@@ -12,13 +12,13 @@ use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::preflight::Reviewer;
 
-/// The member that a plan moves under this name.
+/// Returns the live member with this name, if the plan moves it.
 pub(super) fn moved<'a>(plan: &'a Plan, name: &Name) -> Option<&'a LiveMember> {
     let mut changes = plan.changes.iter();
     plan.live(changes.find(|change| change.kind == ChangeKind::Move && change.member == *name)?)
 }
 
-/// The jobs of a plan, in which a member that has moved starts as a new one.
+/// Returns the plan's jobs, treating the start of a moved member as the start of a new member.
 pub(super) fn jobs(plan: &Document) -> Vec<Job> {
     let mut jobs = Job::all(plan);
     for job in jobs.iter_mut().filter(|job| job.starts() && moved(plan, &job.member).is_some()) {
@@ -27,8 +27,8 @@ pub(super) fn jobs(plan: &Document) -> Vec<Job> {
     jobs
 }
 
-/// The facts of a site without the member's data. The site is either the one that the member has left, or the one to
-/// which an earlier run has copied the data.
+/// Returns a host's facts as if the member's data were not there. The host is either the one that the member has left,
+/// or the one to which an earlier run copied the data.
 pub(super) fn without_data_of(member: &LiveMember, mut facts: HostFacts) -> HostFacts {
     if facts.data.owner.is_some_and(|owner| owner.member == member.id) {
         (facts.data.state, facts.data.owner) = (DataState::Empty, None);
@@ -51,11 +51,13 @@ impl Reviewer<'_> {
         let (member, from, to) = (&job.member, &stop.place().host, &job.place().host);
         let refusal =
             Finding::refusal("E0531", format!("cannot move {member} from `{from}` to `{to}`"));
+
         if source.machine == target.machine {
             return Err(refusal
                 .detail(format!("both are the machine `{}`", source.machine.name))
                 .help(format!("if {member} stays on its machine: `data: inPlace`")));
         }
+
         let has_data = |facts: &HostFacts| {
             let owner = facts.data.owner.map(|owner| owner.member);
             facts.data.state == DataState::Whole && owner == Some(live.id)
@@ -66,6 +68,7 @@ impl Reviewer<'_> {
                 .help("mount the member's disk, or set the path of its data: `host.dataDir`, `host.walDir`")
                 .help(Hint::replace_if_lost(member)));
         }
+
         // An upgrade has its own rules, which a move to a host with another version would bypass.
         let versions = live.version.or(source.readiness.version).zip(target.readiness.version);
         if let Some((old, new)) = versions.filter(|(old, new)| old.is_minor_before(*new)) {
@@ -73,6 +76,7 @@ impl Reviewer<'_> {
                 .detail(format!("it has etcd {old}, and would start with {new}"))
                 .help(format!("install etcd {old} there")));
         }
+
         Ok(())
     }
 }

@@ -7,8 +7,8 @@ use crate::plan::purpose::Purpose;
 use crate::plan::start_obstacles::Peer;
 
 impl Reviewer<'_> {
-    /// The members that run now and will still run at this job. Those that an earlier step restarts have their new
-    /// settings.
+    /// Returns the other members that run now and will still run when this job starts. Those that an earlier step
+    /// restarts have their new settings.
     pub(super) fn peers_at(&self, job: &Job) -> Vec<Peer<'_>> {
         let is_change = self.plan.purpose() == Purpose::Change;
         let running =

@@ -1,4 +1,4 @@
-//! What else goes down with the host of a member.
+//! Checks what else goes down when a member's host reboots.
 
 use crate::base::finding::{Finding, code};
 use crate::evidence::hosts::HostFacts;
@@ -17,7 +17,7 @@ impl Reviewer<'_> {
         found.into_iter().flatten().collect()
     }
 
-    /// Two addresses in the file may lead to one machine.
+    /// Reports another member on the machine that reboots. Two addresses in the file may lead to the same machine.
     fn other_member(&self, job: &Job, facts: &HostFacts) -> Option<Finding> {
         self.hosts.0.iter().find_map(|site| {
             let other = site.entry.as_ref().filter(|other| **other != job.member)?;
@@ -27,6 +27,7 @@ impl Reviewer<'_> {
         })
     }
 
+    /// Warns if ssh reaches other hosts through the host that reboots.
     fn jump_host(&self, host: &str, facts: &HostFacts) -> Option<Finding> {
         let has = |facts: &HostFacts, address: &String| {
             facts.machine.addresses.values().flatten().any(|own| own == address)
@@ -45,6 +46,7 @@ impl Reviewer<'_> {
     }
 }
 
+/// Builds the refusal to reboot the host on which etcdplan itself runs.
 pub(crate) fn own_host(job: &Job) -> Finding {
     let message = format!("etcdplan runs on `{}`, the host of {}", job.place().host, job.member);
     Finding::refusal(code::OWN_HOST, message)

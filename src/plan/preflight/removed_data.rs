@@ -1,4 +1,4 @@
-//! A host that comes back: a member joins where the data of a removed one still is. That data is renamed first.
+//! Checks a join on a host that still has the data of a removed member. That data is renamed first.
 
 use crate::base::finding::Finding;
 use crate::evidence::hosts::{DataState, HostFacts, Owner};
@@ -7,7 +7,8 @@ use crate::plan::preflight::{Reviewer, moves};
 use crate::plan::start_obstacles;
 
 impl Reviewer<'_> {
-    /// The facts of a start's site once the data of a removed member is renamed, and the findings about that.
+    /// Returns a host's facts as they will be once a removed member's data is renamed, with the warning or refusal for
+    /// that rename. If there is no such data, the facts are unchanged.
     pub(super) fn without_removed_data(
         &self,
         start: &Job,
@@ -25,6 +26,7 @@ impl Reviewer<'_> {
         else {
             return (facts, Vec::new());
         };
+
         let (host, path, removed) = (&start.place().host, &facts.data.path, job.subject());
         let name = format!("member.{}", owner.removed_suffix());
         let refusal = |problem: String| Finding::refusal("E0512", format!("`{host}`: {problem}"));
@@ -42,6 +44,7 @@ impl Reviewer<'_> {
                 )
             })
         };
+
         let stopped = facts.after(job.stop_at(job.place()).op(), &facts);
         (stopped.after(job.op(), &facts), vec![finding])
     }

@@ -9,11 +9,14 @@ use crate::plan::document::Document;
 use crate::plan::job::Job;
 use crate::plan::purpose::Purpose;
 
-/// A recovery compares the logs themselves, and has its own warnings.
+/// Warns of each host whose data the plan renames or deletes, if that data may have writes that the cluster lacks.
+///
+/// Only ordinary changes are checked: a recovery compares the logs themselves, and has its own warnings.
 pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Sites) -> Vec<Finding> {
     if plan.purpose() != Purpose::Change {
         return Vec::new();
     }
+
     let serving = plan.base.members.iter().filter(|member| member.health == Health::Healthy);
     let staying: Vec<_> = serving.filter_map(|member| hosts.of_member(member.id)).collect();
     let takes_data = |job: &&Job| {
@@ -24,6 +27,7 @@ pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Sites) -> Vec<Find
         jobs.iter().filter(takes_data).any(|job| hosts.of_job(job) == Some(site))
             && site.may_have_own_writes(&staying, &all, &plan.base.members)
     };
+
     let warning = |site: &Site| {
         let (host, path) = (&site.host, &site.data()?.path);
         let message =
@@ -35,5 +39,6 @@ pub(crate) fn warnings(plan: &Document, jobs: &[Job], hosts: &Sites) -> Vec<Find
             .help(Hint::ask_doctor("to compare both sides first"))
             .into()
     };
+
     hosts.0.iter().filter(is_set_aside).filter_map(warning).collect()
 }

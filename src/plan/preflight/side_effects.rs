@@ -1,4 +1,4 @@
-//! What every step needs of its host, and what it does there besides its work.
+//! Checks the tools that each step needs on its host, and the step's side effects there.
 
 use crate::base::finding::Finding;
 use crate::cluster::action::Origin;
@@ -9,7 +9,8 @@ use crate::plan::preflight::Reviewer;
 use crate::plan::start_obstacles::as_warning;
 
 impl Reviewer<'_> {
-    /// A move works on two hosts. Findings that several steps share are reported once.
+    /// Checks each job's host for missing tools, sudo's I/O log and dependent units. For a move, it checks both hosts.
+    /// A finding that several steps share is reported to the user only once.
     pub(super) fn of_side_effects(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for job in &self.jobs {
@@ -27,17 +28,20 @@ impl Reviewer<'_> {
     }
 }
 
-/// The host of a dead member that only has to be stopped never blocks the repair of the cluster.
+/// Refuses a job whose host lacks a required tool. Stopping a dead member only gets a warning, so that its host never
+/// blocks the repair of the cluster.
 fn tools(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
     let mut lacking = facts.lacking.steps.clone();
     if matches!(job.op(), Op::MoveData { .. }) {
         lacking.extend_from_slice(&facts.lacking.moves);
     }
+
     let refusal = (!lacking.is_empty()).then(|| LackingTools::refusal(host, &lacking))?;
     let only_cleans_up = job.targets_dead_member() && matches!(job.op(), Op::Stop { .. });
     Some(if only_cleans_up { as_warning("W0510", refusal) } else { refusal })
 }
 
+/// Warns if sudo may log the data or backup that a job transfers.
 fn io_log(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
     let what = match job.op() {
         Op::MoveData { .. } => format!("the data of {}", job.member),
@@ -53,6 +57,7 @@ fn io_log(job: &Job, host: &str, facts: &HostFacts) -> Option<Finding> {
     })
 }
 
+/// Warns of the systemd units that stop or restart together with etcd's unit.
 fn dependents(host: &str, facts: &HostFacts) -> Option<Finding> {
     let (unit, others) = (facts.unit_to_stop()?, &facts.readiness.dependents);
     let message = format!("`{host}`: `{}` will stop or restart with `{unit}`", others.join("`, `"));

@@ -8,7 +8,8 @@ use crate::plan::job::Job;
 use crate::plan::preflight::{Reviewer, moves};
 
 impl Reviewer<'_> {
-    /// Returns a refusal for each such host. A recovery has inspected the disks, and judges them itself.
+    /// Returns a refusal for each host where a member would start on the data of an unconfigured etcd. Recoveries are
+    /// skipped, because they inspect the disks themselves.
     pub(super) fn of_unconfigured_data(&self) -> Vec<Finding> {
         if self.plan.is_recovery() {
             return Vec::new();

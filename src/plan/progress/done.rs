@@ -48,6 +48,7 @@ impl Progress<'_> {
         // A new process has a new start time, but a busy member may not report it in every observation.
         let before = member.and_then(|live| self.plan.base.member(live.id));
         let is_dated = before.is_some_and(|before| before.started_at.is_some());
+
         match action.op() {
             Op::AddLearner { .. }
             | Op::Promote
@@ -58,7 +59,7 @@ impl Progress<'_> {
             | Op::Disarm { .. }
             | Op::EnableDowngrade { .. }
             | Op::CancelDowngrade => true,
-            // The silence of a member does not show that it will stay down, which is all that `--destroy` is for.
+            // A member that does not answer may still come back, and `--destroy` must ensure that it stays down.
             Op::Stop { .. } if self.plan.purpose() == Purpose::Destroy => {
                 member.is_some_and(|live| live.endpoint.is_some())
             }
@@ -75,7 +76,7 @@ impl Progress<'_> {
         }
     }
 
-    /// The cluster as etcd shows it, with what was done to its machines.
+    /// Builds the current model of the cluster from the last observation and the work completed on the hosts.
     pub(crate) fn cluster(&self) -> ClusterModel {
         let mut cluster = self.plan.observed(&self.seen);
         for live in &self.seen.members {
@@ -96,18 +97,20 @@ impl Progress<'_> {
                 }
             };
         }
+
         // Until more is known, assume that a removed member may still run and still has its data.
         if let Some(stage) = self.plan.stages.iter().find(|stage| stage.same_members(&cluster)) {
             cluster.leftover.clone_from(&stage.leftover);
             cluster.uncleared.clone_from(&stage.uncleared);
             cluster.has_backup = stage.has_backup;
         }
+
         let hidden =
             self.done.iter().filter(|action| !action.op().starts() && self.still_holds(action));
         hidden.fold(cluster, |cluster, action| cluster.after(action).unwrap_or(cluster))
     }
 
-    /// `observed` is the member as etcd alone shows it.
+    /// Determines who started a member's current process. `observed` is the member according to etcd alone.
     fn process(&self, live: &LiveMember, observed: &Member) -> Process {
         // A restart is not visible if it happened within a second, or if there are no metrics.
         let planned_with = self.plan.base.member(live.id).and_then(|before| before.started_at);
@@ -117,6 +120,7 @@ impl Progress<'_> {
         // A reboot counts as done only once it was seen, and the host may have booted before this plan was made.
         let was_rebooted =
             self.has_done(&self.plan.name(live), |op| matches!(op, Op::Reboot { .. }));
+
         if (was_started && is_new) || was_rebooted {
             Process::StartedByThisPlan
         } else if observed.settled {
@@ -130,8 +134,10 @@ impl Progress<'_> {
         self.done.iter().any(|action| action.member == *member && is_meant(action.op()))
     }
 
-    /// A process that answers is not stopped (the operator may not have run the script yet), and a copy of
-    /// its data is stale. Once the cluster has a leader, its id shows whether recovery steps are done.
+    /// Whether an action that was reported as done can still be assumed to be in effect.
+    ///
+    /// A process that answers is not stopped (the operator may not have run the script yet), and a copy of its data is
+    /// stale. Once the cluster has a leader, its id shows whether recovery steps are done.
     pub(crate) fn still_holds(&self, action: &Action) -> bool {
         let answering = self.member(action).filter(|live| live.endpoint.is_some());
         match action.op() {
@@ -163,12 +169,14 @@ impl Progress<'_> {
     }
 }
 
-/// Whether the action only has to be waited for. A starting process, for example, is not started again.
+/// Whether the action is already in progress, so that the run only has to wait. For example, a process that is starting
+/// is not started again.
 pub(crate) fn is_under_way(action: &Action, cluster: &ClusterModel) -> bool {
     // A second request fails once the version has dropped, while the members still convert their data.
     if matches!(action.op(), Op::EnableDowngrade { .. }) {
         return cluster.disturbances.contains(&Disturbance::Downgrade);
     }
+
     let mut cluster = cluster.clone();
     let Some(member) = cluster.members.get_mut(&action.member) else { return false };
     let starts = matches!(member.health, Health::Behind | Health::Leaderless | Health::Isolated);

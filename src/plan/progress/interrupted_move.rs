@@ -56,7 +56,8 @@ impl Document {
     }
 }
 
-/// A member that a move has stopped must not be started by hand: it may have its new peer URLs already.
+/// Adds hints about an interrupted move to each finding of a lost quorum. A member that a move has stopped must not be
+/// started manually, because it may already have its new peer URLs.
 pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     let mut steps = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
     if steps.any(|step| matches!(step.op(), Op::MoveData { .. })) {
@@ -67,7 +68,8 @@ pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     }
 }
 
-/// A member that has got its new peer URLs is still on its old host. Another move would look for it on the new one.
+/// Refuses to move a member whose previous move is unfinished. Such a member has its new peer URLs but is still on its
+/// old host, and another move would look for it on the new one.
 pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<Finding> {
     let mut moves = plan.steps.iter().filter_map(|step| {
         let Op::MoveData { from, .. } = step.op() else { return None };
@@ -78,6 +80,7 @@ pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<F
         before_move(now, now.live.member(step.member_id?)?)
             .filter(|old| is_target && old.client_urls.first_host() != from.host)
     });
+
     let message = format!("{} has not arrived on the host of its last move", moves.next()?);
     Some(
         Finding::refusal(code::CANNOT_MOVE, message)
@@ -133,7 +136,7 @@ pub(crate) fn outage_record(plan: &Document, seen: &Observation) -> Recording {
     Recording { live, evidence: Evidence { intent, ..Evidence::default() } }
 }
 
-/// Whether such a record was written for the steps and the cluster of this plan.
+/// Whether an outage record was written for this plan's steps and cluster.
 pub(crate) fn is_outage_of(plan: &Plan, record: &Recording) -> bool {
     let steps = || plan.steps.iter().map(|step| &step.action);
     record.evidence.intent.as_ref().is_some_and(|intent| intent.steps.iter().eq(steps()))

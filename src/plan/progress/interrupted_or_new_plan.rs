@@ -1,7 +1,7 @@
 //! Planning from a file while an apply has not finished: the same command continues the same change.
 //!
-//! Planning is a pure function. So the file and the cluster of the recorded [`Intent`] give the interrupted
-//! plan again, and a run finds its place in that as in a saved plan.
+//! Planning is a pure function, so the file and the cluster in the recorded [`Intent`] reproduce the interrupted plan.
+//! A run then finds its position in that plan, as it does in a saved plan.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ use crate::plan::progress::stale::health::matches_file;
 use crate::plan::request::{Request, Task};
 use crate::topology::Topology;
 
-/// The draft with which planning continues.
+/// The chosen draft: either the interrupted plan or a new one.
 pub(crate) struct Resumption {
     pub draft: Draft,
     /// Tells the operator that the draft continues an unfinished apply, or which of that apply's work it leaves undone.
@@ -60,6 +60,7 @@ fn choose(
     let Some(replace) = request.change().map(|change| &change.members.replace) else {
         return Resumption { draft: fresh, notice: None };
     };
+
     let implied = before_removal(now, &fresh, replace).map(|then| {
         let mut then = Recording::from(then);
         then.evidence.settings = now.evidence.settings.clone();
@@ -69,11 +70,13 @@ fn choose(
     let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else {
         return Resumption { draft: fresh, notice: None };
     };
+
     let instead = |draft: Draft| Resumption { notice: work_left(&draft, intent, now), draft };
     // Reboots have a record of their own, by which a new plan leaves out those that are done.
     if request.reboots() || !intent.reboots.0.is_empty() {
         return instead(fresh);
     }
+
     let mut then = recording_then(intent, &now.live);
     if intent.topology_digest != json::digest(&fresh.topology) {
         adopt_newer_settings(&mut then, intent, now);
@@ -82,15 +85,17 @@ fn choose(
     let Some(interrupted) = Interrupted::find(earlier, intent, now, replace) else {
         return instead(fresh);
     };
+
     // A new plan shows the cluster as it is now, so it is preferred. But it would take `--replace` to mean the new
     // member, and would not know the old host of a member that is being moved.
     let is_moving = is_between_hosts(&interrupted.plan, interrupted.done);
-    // Without a quorum it would only wait for the lock, and a new plan says how the quorum comes back.
+    // Without a quorum, the interrupted plan would only wait for the lock. A new plan says how to regain the quorum.
     let needs_quorum = interrupted.rest().first().is_some_and(|step| step.op().changes_members());
     let waits = if is_moving { !interrupted.plan.limits.allow_outage } else { needs_quorum };
     if waits && now.live.leader.is_none() {
         return instead(fresh);
     }
+
     let is_too_late = |step: &Step| interrupted.comes_too_late(step);
     if !is_moving && (replace.is_empty() || interrupted.done == 0) {
         if !fresh.is_refused() && work(&fresh.steps).eq(work(interrupted.rest())) {
@@ -118,6 +123,7 @@ fn choose(
             return instead(rest);
         }
     }
+
     Resumption { notice: Some(interrupted.notice(&now.live)), draft: interrupted.plan }
 }
 
@@ -134,6 +140,7 @@ fn before_removal(
         .topology
         .member(name)
         .filter(|entry| !now.live.members.iter().any(|member| fits(entry, member)))?;
+
     let mut then = now.live.clone();
     let corrupt = LiveMember { role: entry.role, health: Health::Corrupt, ..as_member(entry, *id) };
     then.members.push(corrupt);
@@ -154,8 +161,10 @@ fn recording_then(intent: &Intent, now: &Observation) -> Recording {
     recording
 }
 
-/// A recovery leaves the intent in place, and may have given other members the settings of an edited file. The hosts show
-/// that, and a plan from the record must agree with them.
+/// Updates `then` with the current recorded settings of the members that have no step in the interrupted plan.
+///
+/// A recovery leaves the intent in place, and may have given those members the settings of an edited file. A plan made
+/// from the record must agree with their hosts.
 fn adopt_newer_settings(then: &mut Recording, intent: &Intent, now: &Recording) {
     for member in &mut then.live.members {
         let has_step = intent.steps.iter().any(|step| member.name.as_ref() == Some(&step.member));
@@ -173,7 +182,8 @@ fn adopt_newer_settings(then: &mut Recording, intent: &Intent, now: &Recording) 
     }
 }
 
-/// `--replace` may be left out once the old member is removed.
+/// Reconstructs the request of the interrupted apply. It adds `--replace` for old members that are already removed, so
+/// the operator may omit that flag.
 fn request_then(
     intent: &Intent,
     now: &Observation,
@@ -184,6 +194,7 @@ fn request_then(
     let joining = intent.steps.iter().filter(is_add).map(|step| &step.member);
     let replaced =
         joining.filter(|name| removed(intent, now).any(|old| old.name.as_ref() == Some(name)));
+
     let mut request = request.clone();
     if let Task::Change(change) = &mut request.task {
         change.members.replace.extend(replaced.cloned());
@@ -194,6 +205,7 @@ fn request_then(
             change.begun_order = work.map(|step| step.member.clone()).collect();
         }
     }
+
     request
 }
 
@@ -224,6 +236,7 @@ fn work_left(plan: &Document, intent: &Intent, recording: &Recording) -> Option<
         // The record of the settings shows whether that restart is still needed.
         let is_compared =
             plan.settings_base().is_some() && intent.with_new_settings.contains(&old.id);
+
         if now.member(old.id).is_none() {
             let has_its_place =
                 |new: &LiveMember| new.name.is_some() && new.peer_urls == old.peer_urls;
@@ -252,6 +265,7 @@ fn work_left(plan: &Document, intent: &Intent, recording: &Recording) -> Option<
             left.push(format!("{old} was to be restarted, and may have its old settings"));
         }
     }
+
     let finding = Finding::warning(
         code::WORK_LEFT,
         "the unfinished apply left work that this plan does not do",
@@ -260,13 +274,16 @@ fn work_left(plan: &Document, intent: &Intent, recording: &Recording) -> Option<
     (!left.is_empty()).then(|| finding.details(left))
 }
 
-/// After an edit of the file: whether a step that is done has started a member with other settings. The rest of the plan
-/// would leave it so. A restart is for settings that no member shows.
+/// Whether a completed step may have started a member with settings that differ from the edited file.
+///
+/// The rest of the plan would not correct that. Any completed restart counts, because it applies settings that etcd
+/// does not report.
 fn has_started_otherwise(plan: &Document, done: usize, now: &Recording) -> bool {
     let started = plan.steps.iter().take(done).filter(|step| step.op().starts());
     if started.clone().any(|step| step.op().restarts()) {
         return true;
     }
+
     started.filter_map(|step| plan.topology.member(&step.action.member)).any(|entry| {
         let has_other_settings = |member: &LiveMember| {
             plan.settings_base().is_some()
@@ -291,7 +308,8 @@ struct Interrupted {
 }
 
 impl Interrupted {
-    /// `None`: the operator asks for a different change, or the cluster no longer matches the interrupted plan.
+    /// Matches `plan` against the intent, and finds how many of its steps are done. Returns `None` if the operator asks
+    /// for a different change, or the cluster no longer matches the interrupted plan.
     fn find(
         plan: Draft,
         intent: &Intent,
@@ -311,12 +329,14 @@ impl Interrupted {
                     && !now.live.members.iter().filter(is_broken).any(|new| fits(entry, new))
             })
         });
+
         if !again.has_same_steps(intent)
             || !replaces_all
             || plan.unplanned_divergence(&now.evidence.data).is_some()
         {
             return None;
         }
+
         // No observation shows a backup. Unless it counts as done, the position never gets past it.
         let backups = intent.steps.iter().filter(|step| matches!(step.op(), Op::Backup { .. }));
         let mut progress = Progress::new(&plan, plan.base.clone());
@@ -326,6 +346,7 @@ impl Interrupted {
         }
         let cluster = progress.observe(Ok(now.live.clone())).ok()?;
         let done = plan.position(&cluster)?;
+
         // The plan would show the old values from before that apply, and `--expect` would accept them.
         let mut restarted =
             plan.steps.iter().filter(|step| step.op().restarts()).filter_map(|step| step.member_id);
@@ -348,8 +369,8 @@ impl Interrupted {
         joins.map(|step| step.action.member.clone()).collect()
     }
 
-    /// The request, and the restarts that are left. Once a member has its new peer URLs, nothing else shows that it must
-    /// restart.
+    /// Returns the request with the remaining restarts added to `--restart`. Once a member has its new peer URLs,
+    /// nothing else shows that it must restart.
     fn with_restarts_left(&self, request: &Request) -> Request {
         let mut request = request.clone();
         if let Task::Change(change) = &mut request.task {
@@ -360,7 +381,8 @@ impl Interrupted {
         request
     }
 
-    /// Whether a step starts a member that has come back with its old peer URLs. A start would leave it so.
+    /// Whether a step starts a member that has already come back with its old peer URLs. A start would not correct
+    /// them.
     fn comes_too_late(&self, step: &Step) -> bool {
         let health = self.cluster.members.get(&step.action.member).map(|member| member.health);
         matches!(step.op(), Op::Start { .. }) && health == Some(Health::Isolated)
@@ -369,8 +391,8 @@ impl Interrupted {
     /// Whether the run has ended between a start and the record of its settings, or kubeadm has started a new member with
     /// its own settings and version. Only the `fresh` plan has the restart that this member needs.
     fn has_unrecorded_start(&self, fresh: &Document, request: &Request) -> bool {
-        // In an upgrade, a new member may start with the old etcd of its host. The reviewed steps go on, and their end
-        // names that member.
+        // In an upgrade, a new member may start with its host's old etcd. The reviewed steps continue, and the run
+        // reports that member at the end.
         let mut versions = self.plan.base.members.iter().filter_map(|member| member.version);
         let keeps_version = self
             .plan
@@ -378,6 +400,7 @@ impl Interrupted {
             .cluster
             .version
             .is_none_or(|wanted| versions.all(|ran| ran == wanted));
+
         let done = self.plan.steps.iter().take(self.done);
         // A promotion makes the learner's restart count as done, even if the member then failed its checks.
         let is_promoted = |name: &Name| {
@@ -387,6 +410,7 @@ impl Interrupted {
             matches!(step.op(), Op::Start { .. })
                 || (step.op().restarts() && is_promoted(&step.action.member))
         };
+
         done.clone().filter(is_start).any(|start| {
             let name = &start.action.member;
             let is_asked = request.change().is_some_and(|it| it.members.restart.contains(name));
@@ -421,6 +445,7 @@ impl Interrupted {
             let then = self.plan.base.member(member.id).map(|then| then.health);
             member.health != Health::Healthy && then.is_some_and(|then| then != member.health)
         });
+
         Finding::warning(
             "W0421",
             format!(

@@ -11,7 +11,7 @@ use crate::plan::diff::pair::fits;
 use crate::plan::request::{Request, Task};
 use crate::topology::{MemberSpec, Topology};
 
-/// Whether a new member must be replaced in turn.
+/// Whether a new member has failed, and must itself be replaced.
 pub(super) fn has_failed(new: &LiveMember, now: &Observation) -> bool {
     // Only a replacement frees the space of a learner, and the alarm keeps the old apply from ever finishing.
     let is_full = new.role == Role::Learner
@@ -20,13 +20,15 @@ pub(super) fn has_failed(new: &LiveMember, now: &Observation) -> bool {
     is_full || matches!(new.health, Health::Dead | Health::Corrupt)
 }
 
-/// The names that the unfinished apply of this file was given too, and for which it had no old member to replace.
+/// Returns the `--replace` names for which the unfinished apply of this file had no old member to replace. Names whose
+/// new member has failed are left out.
 pub(super) fn without_effect(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
     let intent = now.evidence.intent.as_ref();
     let Some(intent) = intent.filter(|intent| intent.topology_digest == json::digest(topology))
     else {
         return BTreeSet::new();
     };
+
     let is_replaced = |entry: &MemberSpec| {
         let mut own = intent.steps.iter().filter(|step| step.member == entry.name);
         own.any(|step| matches!(step.op(), Op::AddLearner { .. }))
@@ -35,13 +37,14 @@ pub(super) fn without_effect(topology: &Topology, now: &Recording) -> BTreeSet<N
     let is_broken = |entry: &MemberSpec| {
         now.live.members.iter().any(|new| fits(entry, new) && has_failed(new, &now.live))
     };
+
     let named = intent.replace.iter().filter_map(|name| topology.member(name));
     let idle = named.filter(|entry| !is_replaced(entry) && !is_broken(entry));
     idle.map(|entry| entry.name.clone()).collect()
 }
 
 impl Request {
-    /// The request without these names in `--replace`. `None`: it has none of them.
+    /// Returns the request with these names removed from `--replace`, or `None` if it has none of them.
     pub(super) fn without_replacing(&self, names: &BTreeSet<Name>) -> Option<Self> {
         let change = self.change().filter(|change| !change.members.replace.is_disjoint(names));
         let mut change = change?.clone();

@@ -23,7 +23,8 @@ impl Plan {
         Some(stage + self.steps.iter().skip(stage).take_while(is_done).count())
     }
 
-    /// A restart stays done if its member has lost the leader only because a later step has stopped another voter.
+    /// Whether `step` is a finished restart whose member has no leader only because a later step stopped another voter.
+    /// Such a restart still counts as done.
     fn is_restart_before_outage(&self, step: &Step, live: &ClusterModel) -> bool {
         let waits = |member: &Member| member.health == Health::Leaderless && !member.settled;
         let has_stopped = |later: &Step| {
@@ -47,6 +48,7 @@ impl Document {
         if now.cluster_id != self.base.cluster_id {
             return self.clone();
         }
+
         let mut cluster = self.observed(now);
         let done = self.stages.iter().position(|stage| {
             // The member list does not show where data is.
@@ -59,18 +61,21 @@ impl Document {
         let Some(done) = done else {
             return self.clone();
         };
+
         let mut rest = self.plan.clone();
         for member in &mut rest.base.members {
             member.health = assumed_health::stopped_if_removed(member.id, now);
         }
         let joined = || now.members.iter().filter(|member| self.base.member(member.id).is_none());
         rest.base.members.extend(joined().cloned());
+
         let steps = (1..).zip(self.steps.iter().skip(done)).map(|(id, step)| {
             let new = joined().find(|member| self.name(member) == step.action.member);
             Step { id, member_id: step.member_id.or(new.map(|member| member.id)), ..step.clone() }
         });
         rest.steps = steps.collect();
         rest.stages.drain(..done);
+
         let has_begun = self.purpose == Purpose::Bootstrap
             && rest.base.members.iter().any(|member| member.health != Health::Unstarted);
         let purpose = if has_begun { Purpose::Change } else { self.purpose };

@@ -1,5 +1,5 @@
-//! Whether a backup is this cluster's, and whether the restored cluster can serve it. A roll-back must know that while
-//! the old cluster still serves.
+//! Checks that a backup belongs to this cluster, and that the restored cluster can serve it. A rollback must know both
+//! while the old cluster still serves.
 
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint};
@@ -15,7 +15,8 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
     let Some(backup) = survey.backup.as_ref().filter(|_| !roster.accepts_foreign_backup) else {
         return Ok(());
     };
-    // The roster itself is no witness: after a total loss, its members come from the backup.
+
+    // The roster itself proves nothing: after a total loss, its members come from the backup.
     let in_file = topology.members.iter().map(|entry| (entry.id, &entry.peer_urls));
     let live = survey.live.iter().flat_map(|live| &live.members);
     let on_disks = survey.disks().flat_map(|disk| disk.lists.iter().flatten());
@@ -34,10 +35,12 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
                 .iter()
                 .any(|(id, urls)| *id == Some(member.id) || urls.shares_any(&member.peer_urls))
     };
+
     // A backup that lists nobody shows nothing, which is no reason to prolong an outage. The plan warns of it.
     if backup.members.iter().any(is_own) || (backup.members.is_empty() && !is_roll_back) {
         return Ok(());
     }
+
     // After a total loss, the operator can vouch for the backup by naming its members. A name that is also in the file
     // proves nothing, because staging and production often use the same names.
     let from_backup = roster.members.iter().filter(|entry| entry.listed.is_some());
@@ -46,6 +49,7 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
     if has_other_names && from_backup.clone().all(|entry| entry.is_lost) {
         return Ok(());
     }
+
     let listed = backup.members.iter();
     let mut finding =
         Finding::refusal("E0495", "the backup has no member in common with this cluster")
@@ -57,13 +61,15 @@ pub(super) fn check_is_own(roster: &Roster<'_>, is_roll_back: bool) -> Result<()
             flags.join(" ")
         ));
     }
+
     Err(finding.help(
         Hint::when("to replace this cluster's data with the backup anyway")
             .run(Flag::ForeignBackup),
     ))
 }
 
-/// `Ok` has a warning. The drivers check the installed etcd.
+/// Checks that the file's etcd version can serve the backup. Returns a warning if the lost cluster's revision is
+/// unknown. The drivers check the installed etcd.
 pub(super) fn check(
     roster: &Roster<'_>,
     remains: &RecoveryEvidence,

@@ -1,7 +1,7 @@
 //! Checks that block a recovery, and how to get the missing evidence.
 //!
-//! Each blocker is one function, like a rule in the rule book. Its help must make progress: a test follows the
-//! help until the cluster is back, or nothing is left to recover.
+//! Each blocker is one function, like a safety rule. Its hints must make progress: a test follows them until the
+//! cluster is back, or nothing is left to recover.
 
 use crate::base::finding::{Finding, code, permit};
 use crate::base::help::{Flag, Hint, Verb};
@@ -15,7 +15,7 @@ use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
 type Blocker = fn(&Roster<'_>) -> Vec<Finding>;
 
-/// Checked before any recovery.
+/// The blockers that apply to every recovery.
 pub(super) const ALWAYS: &[Blocker] = &[
     a_lost_name_is_unknown,
     a_lost_member_is_there,
@@ -24,7 +24,7 @@ pub(super) const ALWAYS: &[Blocker] = &[
     a_former_member_runs,
 ];
 
-/// Checked before restoring a new cluster.
+/// The additional blockers for restoring a new cluster.
 pub(super) const RESTORE: &[Blocker] = &[a_disk_is_unseen, a_running_member_is_silent];
 
 pub(super) fn check(blockers: &[Blocker], roster: &Roster<'_>) -> Result<(), Vec<Finding>> {
@@ -40,12 +40,14 @@ fn each(
     roster.members.iter().filter(is_affected).map(finding).collect()
 }
 
-/// One linearizable read proves a quorum, even if other members are unreachable or declared lost.
+/// Blocks a recovery while the cluster has, or may have, a quorum. One linearizable read proves a quorum, even if other
+/// members are unreachable or declared lost.
 pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
     let Some(live) = &roster.survey.live else { return Vec::new() };
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
         return second.into();
     }
+
     if let Some(member) = live.voters().find(|voter| voter.health == Health::Healthy) {
         let message = format!("the cluster has a quorum: `{member}` serves linearizable reads");
         let help =
@@ -64,9 +66,11 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
             finding.detail(format!("its peer URL is not in the file: `{}`", member.peer_urls));
         return how_to_restore_beside(roster, member, finding).into();
     }
+
     if let Some(overload) = live.overload() {
         return overload.help("to recover anyway: stop the members, and run this again").into();
     }
+
     let Some(evidence) = live.disturbances.get(&Disturbance::Election) else { return Vec::new() };
     Finding::not_yet(code::MAY_HAVE_QUORUM, "an election is in progress, so there may be a quorum")
         .detail(evidence.as_str())
@@ -74,7 +78,8 @@ pub(super) fn a_quorum_lives(roster: &Roster<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// A backup can be restored beside a cluster that lives, once nothing but the backup leads to that cluster's `member`.
+/// Adds the hint for restoring a backup as a separate cluster while the original still serves. That is possible once
+/// nothing but the backup refers to the original's `member`.
 fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Finding) -> Finding {
     let lists_it = |entry: &&RosterEntry<'_>| {
         entry
@@ -85,6 +90,7 @@ fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Find
     };
     let names: Vec<&str> =
         roster.members.iter().filter(lists_it).map(|entry| &*entry.name).collect();
+
     if !names.is_empty() {
         let names = names.join(", ");
         return finding.help(Hint::new(format!("to restore a separate cluster: move the old data of {names} away, and pass `--foreign-backup`")).changes_flags());
@@ -118,6 +124,7 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     };
     let is_there =
         |entry: &&RosterEntry<'_>| entry.is_lost && (entry.health().may_run() || has_data(entry));
+
     each(roster, is_there, |entry| {
         let name = &entry.name;
         let finding = |what| {
@@ -135,7 +142,8 @@ fn a_lost_member_is_there(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// The host of a member that the file omits is not inspected, and the member may be part of a quorum.
+/// Refuses each member that is neither in the file nor declared lost. Its host is not inspected, and it may be part of
+/// a quorum.
 fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     let is_missing =
         |entry: &&RosterEntry<'_>| entry.listed.is_some() && entry.spec.is_none() && !entry.is_lost;
@@ -148,7 +156,8 @@ fn a_member_is_not_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// The disks may be older than the last change of members.
+/// Refuses each entry that is missing from the member list, unless its host was inspected or it is declared lost. It
+/// may be a member, because the disks may be older than the last membership change.
 fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     let is_new = |entry: &&RosterEntry<'_>| entry.spec.is_some() && entry.listed.is_none();
     let is_unheard_of =
@@ -163,8 +172,8 @@ fn a_member_is_only_in_the_file(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// A former member that still runs does not know that it was removed, and could win the votes of members with older
-/// disks.
+/// Refuses each former member that still runs. It does not know that it was removed, and could win the votes of members
+/// with older disks.
 fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
     let runs = |entry: &&RosterEntry<'_>| match entry.disk {
         Some(disk) => disk.state == DiskState::Runs && entry.data().is_none(),
@@ -180,7 +189,8 @@ fn a_former_member_runs(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// Until this is mended, the member list may be that of the wrong cluster, and so would the help of any other blocker.
+/// Refuses if the disks, the live members and the file disagree on the cluster id. Until that is fixed, the member list
+/// and the hints of other blockers may be for the wrong cluster.
 pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     let place = |entry: &RosterEntry<'_>| {
         Some((entry.disk?.cluster, format!("the data of `{}`", entry.name)))
@@ -194,9 +204,11 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     let only = in_use().map(|disk| disk.cluster).next().filter(|id| {
         in_use().all(|disk| disk.cluster == *id) && file.iter().any(|(named, _)| named != id)
     });
+
     if found.iter().all(|(id, _)| found.first().is_some_and(|(first, _)| first == id)) {
         return Vec::new();
     }
+
     let restored = roster.remains.half_done_restore.as_ref().map(
         |HalfDoneRestore { member, data, .. }| {
             format!(
@@ -217,7 +229,7 @@ pub(super) fn data_is_of_another_cluster(roster: &Roster<'_>) -> Vec<Finding> {
     .into()
 }
 
-/// A member whose data was not found counts as lost only when the operator says so.
+/// Refuses each member whose data was not found, unless the operator has declared it lost.
 pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
     let is_unseen = |entry: &&RosterEntry<'_>| {
         entry.listed.is_some() && entry.data().is_none() && !entry.is_lost
@@ -248,8 +260,8 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
     })
 }
 
-/// A member that runs but does not answer is stopped, unless it may form a quorum with members that are unreachable
-/// from here.
+/// Refuses each voter that runs but does not answer, if it may form a quorum with members that are unreachable from
+/// here. Otherwise the recovery simply stops it.
 fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
     let voters = || roster.members.iter().filter(|entry| entry.votes());
     let may_vote = || voters().filter(|entry| entry.health().may_run());
@@ -259,6 +271,7 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
     if !standing.has_quorum() || are_apart {
         return Vec::new();
     }
+
     let is_silent = |entry: &&RosterEntry<'_>| entry.votes() && entry.runs() && !entry.answers();
     each(roster, is_silent, |entry| {
         let message = format!("`{}` is running, but did not answer the quorum check", entry.name);

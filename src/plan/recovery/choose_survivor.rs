@@ -37,6 +37,7 @@ pub(super) fn choose<'r>(
             .help("if the disk of any member is left, bring it to a host in the file")
             .help(Hint::new("give a backup").run(Flag::Backup("FILE".into())))
     };
+
     if let Some(backup) = &roster.survey.backup {
         let voters = in_file.filter(|(_, spec)| spec.role == Role::Voter);
         let (entry, spec) = voters
@@ -51,12 +52,14 @@ pub(super) fn choose<'r>(
         let (path, sha256) = (backup.path.clone(), backup.sha256.clone());
         return Ok(Survivor { member: entry, spec, from: Origin::Backup { path, sha256 } });
     }
+
     let whole = |disk: &&Disk| disk.flaw != Some(Flaw::LostData);
     let disks = in_file.filter_map(|(entry, spec)| Some((entry, spec, entry.disk.filter(whole)?)));
     let mut disks: Vec<_> = disks.collect();
     if disks.is_empty() {
         return Err(nothing());
     }
+
     disks.sort_by_key(|(entry, _, disk)| {
         let can_go_on = in_place && entry.startable().is_some();
         Reverse((disk.log.end(), can_go_on, disk.flaw.is_none(), entry.votes()))
@@ -66,7 +69,7 @@ pub(super) fn choose<'r>(
     Ok(Survivor { member: entry, spec, from: Origin::Log })
 }
 
-/// The logs have diverged, or the only complete disk cannot be restored.
+/// Builds the refusal for logs that have diverged, or for a case where the only complete disk cannot be restored.
 fn nobody_has_everything(roster: &Roster<'_>) -> Finding {
     let message = "no disk that can be restored has everything that was committed";
     let details = roster.members.iter().filter_map(|entry| {

@@ -7,7 +7,7 @@ use crate::plan::recovery::Beginning;
 use crate::plan::recovery::roster::RosterEntry;
 use crate::topology::MemberSpec;
 
-/// Makes `seed` the only member, unless etcd could not continue with its data.
+/// Builds the step that makes `seed` the only member. Refuses if etcd could not continue with its data.
 pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beginning, Finding> {
     let refusal = |reason: &str| {
         Finding::refusal("E0490", format!("`{}` cannot be recovered in place: {reason}", seed.name))
@@ -16,12 +16,14 @@ pub(super) fn beginning(seed: &RosterEntry<'_>, spec: &MemberSpec) -> Result<Beg
                 Hint::new("restore a new cluster from it: leave out `--in-place`").changes_flags(),
             )
     };
+
     let disk = seed.data().ok_or_else(|| refusal("its data belongs to a former member"))?;
     if disk.survivor().map_err(refusal)?.peer_urls != spec.peer_urls {
         return Err(refusal("the file gives it different peer URLs"));
     }
     let dropped = disk.current_list().iter().find(|other| other.id != disk.member);
     let dropped = dropped.ok_or_else(|| refusal("it is the only member already"))?;
+
     let restore = Op::ForceNewCluster {
         at: &spec.place(),
         cluster: disk.cluster,

@@ -1,4 +1,4 @@
-//! Planning beside a half-done restore: the same request continues it, and any start of its data gets a warning.
+//! Planning after an unfinished restore: the same request continues it, and other plans warn if they start its data.
 
 use crate::base::finding::{Finding, code};
 use crate::base::help::Hint;
@@ -17,7 +17,7 @@ pub(super) struct ContinuedRestore<'a> {
     pub marker: &'a RestoreMarker,
 }
 
-/// The half-done restore that a `recover` asks for again, if there is one.
+/// Returns the unfinished restore, if this `recover` repeats its request and the disks are as it left them.
 pub(super) fn continued<'a>(
     topology: &Topology,
     remains: &'a RecoveryEvidence,

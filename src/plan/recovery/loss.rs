@@ -1,4 +1,4 @@
-//! What restoring a backup costs. A plan states it, and `apply` computes it again before its prompt.
+//! How much data is lost by restoring a backup. A plan states the loss, and `apply` recomputes it before its prompt.
 
 use crate::base::amount::date;
 use crate::base::finding::{Finding, code};

@@ -45,10 +45,12 @@ pub(super) fn propose(
     if steps.is_empty() {
         return Err(kept_apart().into());
     }
+
     draft.plan.changes = changes(roster, |entry| match entry.health() {
         Health::Stopped if has_part(entry) => (ChangeKind::Restart, "its data still exists"),
         _ => (ChangeKind::Keep, "unchanged"),
     });
+
     let lacks_only_its_name = |entry: &RosterEntry<'_>| {
         let with_it = quorum(roster, |other| may_take_part(other) || other.name == entry.name);
         with_it.is_some_and(|members| members.iter().any(|member| member.name == entry.name))
@@ -57,6 +59,7 @@ pub(super) fn propose(
     if members.iter().any(|member| roster.has_forgotten(member)) {
         warnings.extend(what_may_be_lost(roster));
     }
+
     Ok(Proposal { purpose: Purpose::Recovery, steps: one_by_one(steps), warnings })
 }
 
@@ -106,6 +109,7 @@ pub(super) fn quorum<'r>(
         };
         let will_win =
             |candidate: &&Disk| candidate.lists.iter().all(|list| candidate.is_elected(list, &now));
+
         if now.iter().filter(may_win).any(|winner| is_led || !is_complete(winner)) {
             continue;
         }
@@ -113,10 +117,11 @@ pub(super) fn quorum<'r>(
         voting = now;
         members.push(entry);
     }
+
     // Do not discard entries that exist only on a member that cannot be started.
     let has_all =
         |entry: &&RosterEntry<'_>| entry.disk.is_some_and(|disk| disk.log.end() == farthest);
-    // The vote of an empty member would discard the writes that only a host that was not read still has.
+    // If an emptied member votes, writes that exist only on an uninspected host could be discarded.
     let is_rash = members.iter().any(|member| roster.has_forgotten(member))
         && roster.may_hide_writes().iter().any(|voter| !voter.is_seen() && !voter.is_lost);
     (is_led && !is_rash && members.iter().any(has_all)).then_some(members)

@@ -35,6 +35,7 @@ pub(super) fn propose(
     check(if serving.is_some() { &[a_disk_is_unseen] } else { RESTORE }, roster)?;
     let Survivor { member: seed, spec, from } =
         choose_survivor::choose(roster, continued.map(|it| it.member), in_place)?;
+
     let plan = &mut draft.plan;
     plan.base = roster.observation(true);
     let may_return = |entry: &RosterEntry<'_>| {
@@ -50,6 +51,7 @@ pub(super) fn propose(
     let ids = returning.filter_map(|entry| Some(entry.listed.as_ref()?.id));
     assumed_health::dead_if_supervised(&mut plan.base, &ids.collect());
     plan.base = roll_back::as_it_serves(plan.base.clone(), serving);
+
     let mut wanted = plan.topology.clone();
     let left_out = leave_out(&mut wanted, roster, &seed.name);
     plan.changes = changes(roster, |entry| match (wanted.member(&entry.name), &entry.listed) {
@@ -75,6 +77,7 @@ pub(super) fn propose(
             "the old data is kept, not deleted",
         ))
     });
+
     let Beginning { restore, new_member, warning } = if in_place {
         force_new_cluster::beginning(seed, spec)?
     } else {
@@ -102,6 +105,7 @@ pub(super) fn propose(
             None => warnings.push(warning),
         }
     }
+
     if !in_place {
         warnings.extend(v2_keys_are_lost(roster, seed, &remains.v2_keys));
     }
@@ -112,17 +116,19 @@ pub(super) fn propose(
         warnings.push(Finding::warning("W0485", message).help(help));
     }
     warnings.push(warning);
+
     let purpose = if serving.is_some() { Purpose::RollBack } else { Purpose::Recovery };
     Ok(Proposal { purpose, steps: all, warnings })
 }
 
-/// The recovered data still has its downgrade enabled.
+/// Returns a step that cancels the downgrade, if the recovered data still has one enabled.
 fn end_of_downgrade(remains: &RecoveryEvidence, first: &Name) -> Option<Step> {
     remains.is_downgrading().then(|| {
         Step::new(Op::CancelDowngrade.on(first), "no member can join while a downgrade is enabled")
     })
 }
 
+/// Builds the `restore` step, and the warning about the new cluster id. A continued restore reuses its token.
 fn new_cluster(
     lost: &Observation,
     spec: &MemberSpec,
@@ -143,6 +149,7 @@ fn new_cluster(
     let (at, peer_urls, token) = (&spec.place(), &spec.peer_urls, &token);
     let restore = Op::Restore { at, cluster, new_member, token, peer_urls, from, raise_revisions }
         .on(&spec.name);
+
     let message = format!("the new cluster will have a different id: {cluster}");
     let help = format!("after the recovery, set `cluster.id` in the file to `{cluster}`");
     let warning = Finding::warning("W0484", message)
@@ -178,6 +185,7 @@ fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<
         }
         false
     });
+
     if !warnings.is_empty() {
         topology.policy.min_can_lose = MinCanLose::Auto;
     }

@@ -6,7 +6,7 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::plan::recovery::roster::{Roster, RosterEntry, is_in_file};
 
-/// The live cluster, if it has a quorum and is the cluster that the file describes.
+/// Returns the live cluster that a backup would replace, if it has a quorum and is the one that the file describes.
 pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observation> {
     let live = roster.survey.live.as_ref().filter(|_| roster.survey.backup.is_some())?;
     let serves = |member: &LiveMember| {
@@ -16,7 +16,8 @@ pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observat
     (is_one && live.voters().any(serves)).then_some(live)
 }
 
-/// A majority that is not stopped would keep serving alongside the restored cluster.
+/// Refuses a rollback that cannot stop a majority of the voters, which could keep serving alongside the restored
+/// cluster.
 pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     let live = roster.survey.live.iter().flat_map(Observation::voters);
     let can_stop = |voter: &&LiveMember| {
@@ -29,6 +30,7 @@ pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     if (Standing { voters: reached.len() + others.len(), healthy: reached.len() }).has_quorum() {
         return Vec::new();
     }
+
     let names: Vec<_> = others.iter().map(ToString::to_string).collect();
     Finding::refusal(
         code::MAY_HAVE_QUORUM,
@@ -39,7 +41,7 @@ pub(super) fn a_majority_is_out_of_reach(roster: &Roster<'_>) -> Vec<Finding> {
     .into()
 }
 
-/// The plan's cluster, with the health that its members really have if it still serves.
+/// Updates `base` with the leader and the healthy members of the cluster that still serves, if there is one.
 pub(super) fn as_it_serves(mut base: Observation, serving: Option<&Observation>) -> Observation {
     let Some(live) = serving else { return base };
     for member in base.members.iter_mut().filter(|member| member.health.may_run()) {

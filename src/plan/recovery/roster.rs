@@ -22,7 +22,7 @@ pub(super) struct Roster<'a> {
     pub survey: &'a Survey,
     pub hosts: &'a HostStates,
     pub remains: &'a RecoveryEvidence,
-    /// `--foreign-backup`.
+    /// Whether `--foreign-backup` was given.
     pub accepts_foreign_backup: bool,
     pub members: Vec<RosterEntry<'a>>,
 }
@@ -30,7 +30,7 @@ pub(super) struct Roster<'a> {
 /// A member of the lost cluster, or an entry of the file.
 #[derive(Debug)]
 pub(super) struct RosterEntry<'a> {
-    /// What the plan calls it.
+    /// The member's name in the plan.
     pub name: Name,
     /// Its entry in the file.
     pub spec: Option<&'a MemberSpec>,
@@ -40,7 +40,7 @@ pub(super) struct RosterEntry<'a> {
     pub former: Option<LiveMember>,
     /// The data at its location in the file, which may belong to another member.
     pub disk: Option<&'a Disk>,
-    /// Whether that location was inspected.
+    /// Whether its data directory, as given in the file, was inspected.
     pub is_looked_at: bool,
     /// Its state according to the members that answer.
     live: Option<&'a LiveMember>,
@@ -108,6 +108,7 @@ impl<'a> Roster<'a> {
             let listed = listed.map(|(_, listed)| Membership::Listed((*listed).clone()));
             entry(spec.name.clone(), Some(spec), listed.unwrap_or(Membership::None))
         });
+
         let older = survey.disks().map(|disk| observed(disk.current_list()));
         let former = outside(topology, older, &list);
         // Running members may know of members that no disk lists yet.
@@ -119,18 +120,20 @@ impl<'a> Roster<'a> {
         let former = former
             .into_iter()
             .map(|(id, former)| entry(id.to_string().into(), None, Membership::Former(former)));
+
         let members = in_file.chain(others).chain(former).collect();
         let (hosts, accepts_foreign_backup) = (&remains.hosts, remains.accepts_foreign_backup);
         Ok(Self { topology, survey, hosts, remains, accepts_foreign_backup, members })
     }
 
-    /// The lost cluster before the first step. With `all`, it includes non-members that have data.
+    /// Describes the lost cluster before the first step. With `all`, the result includes non-members that have data.
     pub(super) fn observation(&self, all: bool) -> Observation {
         let members = self.members.iter().filter(|entry| entry.listed.is_some() || all);
         let mut members: Vec<_> = members.filter_map(RosterEntry::observed).collect();
         members.sort_by_key(|member| member.id);
         let seen = self.survey.live.as_ref().map(|live| live.cluster_id);
         let cluster_id = self.survey.disks().next().map(|disk| disk.cluster).or(seen);
+
         Observation {
             format_version: crate::base::json::FORMAT_VERSION.to_owned(),
             observed_at: self.survey.observed_at.clone(),
@@ -141,11 +144,13 @@ impl<'a> Roster<'a> {
     }
 }
 
-/// A database without a log does not record its owner, so it is attributed to the member at its location.
+/// Fills in the member and cluster ids of each database without a log. Such a database does not record its owner, so it
+/// is attributed to the member at its location.
 pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
     let recorded = survey.disks().filter_map(|disk| disk.cluster.known());
     let cluster = ClusterId::of_lost_cluster(recorded.max().or(topology.cluster.id));
     let listed = list(&survey).members;
+
     for spec in &topology.members {
         let disk = survey.disks.get_mut(&spec.name).and_then(Option::as_mut);
         if let Some(disk) = disk.filter(|disk| disk.member == MemberId::default()) {
@@ -157,11 +162,12 @@ pub(super) fn identified(topology: &Topology, mut survey: Survey) -> Survey {
             disk.cluster = cluster;
         }
     }
+
     survey
 }
 
-/// A host whose member has lost its data may still have data that an earlier recovery renamed and kept. Returns a
-/// warning if such data is ignored, because nothing on a disk shows which of two clusters is the later one.
+/// Drops from the survey any data of other clusters that an earlier recovery renamed and kept. Returns a warning if
+/// there was any, because nothing on a disk shows which of two clusters is newer.
 pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) -> Option<Finding> {
     let is_of_the_file = |disk: &&Disk| {
         let is_entry =
@@ -175,6 +181,7 @@ pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) ->
     if !is_seen && survey.backup.is_none() {
         return None;
     }
+
     let is_other =
         |disk: &mut Disk| disk.state == DiskState::PutAside && disk.cluster.is_other_than(current);
     let others = survey.disks.iter_mut().filter_map(|(name, disk)| {
@@ -218,7 +225,8 @@ pub(super) fn is_in_file(topology: &Topology, member: &LiveMember) -> bool {
     topology.members.iter().any(|spec| spec.peer_urls.shares_any(&member.peer_urls))
 }
 
-/// etcd 3.4 keeps the members of the lost cluster in a restored database, alongside the members that replaced them.
+/// Keeps only the first member at each peer URL. etcd 3.4 keeps the members of the lost cluster in a restored database,
+/// alongside the members that replaced them.
 fn one_at_each_address(list: &[ListedMember]) -> Vec<ListedMember> {
     let mut kept = Vec::<ListedMember>::new();
     for member in list {
@@ -245,6 +253,7 @@ impl<'a> RosterEntry<'a> {
             Membership::Former(former) => (None, Some(former)),
             Membership::None => (None, None),
         };
+
         let place = spec.and_then(|spec| survey.disks.get(&spec.name));
         let disk = place.and_then(Option::as_ref);
         let known = listed.as_ref().or(former.as_ref()).map(|known| known.id);
@@ -288,7 +297,8 @@ impl<'a> RosterEntry<'a> {
         self.live.is_some_and(|live| live.health.may_run() && live.health != Health::Unknown)
     }
 
-    /// Its own data. Its location may instead hold the data of a member that it replaced.
+    /// Returns the disk if it holds this member's own data. It may instead hold the data of a member that this one
+    /// replaced.
     pub(super) fn data(&self) -> Option<&'a Disk> {
         let listed = self.listed.as_ref()?;
         self.disk.filter(|disk| disk.member == listed.id)

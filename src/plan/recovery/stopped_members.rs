@@ -35,7 +35,8 @@ pub(crate) fn asked_for<'r>(request: &'r Request, live: &Observation) -> Option<
     (only_restarts && live.leader.is_none() && !running.has_quorum()).then_some(&asked.members)
 }
 
-/// Gives the draft its steps. `reverted` has the members whose unfinished change the file undoes.
+/// Plans the starts that restore the quorum, and adds them to the draft. `reverted` names the members whose unfinished
+/// change the file undoes.
 pub(in crate::plan) fn plan(
     draft: &mut Draft,
     remains: &RecoveryEvidence,
@@ -52,19 +53,21 @@ pub(in crate::plan) fn plan(
             .help(recovery_hint())
             .into());
     }
+
     let with_way_out = |refusals: Vec<Finding>| {
         refusals.into_iter().map(|refusal| refusal.help(recovery_hint())).collect::<Vec<_>>()
     };
     let remains = &with_crashing_stopped(remains, &asked.restart);
     let means = Means::Start { named: &asked.restart, reverted };
     let proposal = recovery::propose(draft, remains, means).map_err(with_way_out)?;
+
     draft.set_steps(proposal.purpose, proposal.steps)?;
     draft.add(proposal.warnings);
     Ok(())
 }
 
-/// The evidence in which the members that keep crashing are down. The start of one that is up at that moment replaces
-/// its process if it changes any setting.
+/// Returns a copy of the evidence in which members in a crash loop count as down. If such a member happens to be up, a
+/// start that changes any setting replaces its process.
 fn with_crashing_stopped(remains: &RecoveryEvidence, named: &BTreeSet<Name>) -> RecoveryEvidence {
     let mut remains = remains.clone();
     let mut crashing = BTreeSet::new();
@@ -145,6 +148,7 @@ fn too_few(roster: &Roster<'_>) -> Finding {
         return refusal
             .help(Hint::new("start every member that is stopped").run(Flag::RESTART_ALL));
     }
+
     let voters = || roster.members.iter().filter(|entry| entry.votes());
     let empty = voters().filter(|entry| roster.has_forgotten(entry)).map(|entry| {
         format!("{} has come back on an empty disk, and would vote for stale data", entry.name)
@@ -162,7 +166,7 @@ fn why_unfit(entry: &RosterEntry<'_>) -> Option<String> {
     Some(format!("{} {why}", entry.name))
 }
 
-/// A stop, and the start of an etcd that somebody has disabled, are decisions for `recover`.
+/// Refuses a step that stops a member, or starts an etcd that someone has disabled. Only `recover` may do either.
 fn goes_too_far(step: &Step, roster: &Roster<'_>) -> Option<Finding> {
     let member = &step.action.member;
     if !step.op().starts() {
@@ -171,6 +175,7 @@ fn goes_too_far(step: &Step, roster: &Roster<'_>) -> Option<Finding> {
             format!("{member} would have to be stopped first"),
         ));
     }
+
     let is_disabled = roster.topology.driver.capabilities().probes_hosts
         && !roster.hosts.supervised.contains(member);
     is_disabled.then(|| {

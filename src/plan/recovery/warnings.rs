@@ -10,7 +10,8 @@ use crate::plan::recovery::loss;
 use crate::plan::recovery::roster::{Roster, RosterEntry};
 use crate::topology::Topology;
 
-/// Every acknowledged write is in the logs of a quorum. With fewer logs, some writes may be missing.
+/// Warns of the writes that a recovery may lose. Every acknowledged write is in the logs of a quorum, so with fewer
+/// logs some may be missing.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if roster.makes_a_copy() {
         return Finding::warning(
@@ -22,13 +23,16 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
         )
         .into();
     }
+
     if let Some(backup) = &roster.survey.backup {
         return what_a_backup_lacks(roster, backup);
     }
+
     let unread = roster.may_hide_writes();
     if unread.is_empty() {
         return Vec::new();
     }
+
     let damaged = roster.members.iter().filter_map(where_damaged_data_ends);
     let mut names: Vec<&str> = unread.iter().map(|entry| &*entry.name).collect();
     names.sort_unstable();
@@ -70,7 +74,8 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
     [lacks].into_iter().chain(foreign).collect()
 }
 
-/// Nothing on a disk shows whether the recovery that renamed this data was interrupted, or its cluster has served since.
+/// Warns if the recovery uses data that an earlier recovery renamed. Nothing on a disk shows whether that recovery was
+/// interrupted, or its cluster has served since.
 pub(super) fn data_was_put_aside(roster: &Roster<'_>, seed: &RosterEntry<'_>) -> Option<Finding> {
     let disk = seed
         .disk
@@ -83,7 +88,7 @@ pub(super) fn data_was_put_aside(roster: &Roster<'_>, seed: &RosterEntry<'_>) ->
         .into()
 }
 
-/// A restore uses only the database, which does not contain the v2 keys.
+/// Warns that v2 keys will be lost. A restore uses only the database, which does not contain them.
 pub(super) fn v2_keys_are_lost(
     roster: &Roster<'_>,
     seed: &RosterEntry<'_>,
@@ -113,6 +118,7 @@ pub(super) fn who_is_left_out(
             |flag: Option<Flag>| Hint::when("when the cluster is back").run(Verb::Plan.with(flag));
         let replace = then(Some(Flag::replace(name)));
         let is_later = Some(disk.log.end()) > farthest;
+
         if let Some(unfit) = roster.unfit_binary(entry) {
             let warning = because("its etcd cannot open its data").with_causes([unfit]);
             return Some(warning.help(then(Some(Flag::restart(name)))));
@@ -147,6 +153,7 @@ pub(super) fn who_is_left_out(
             None => because("its outdated member list could make it leader").help(replace),
         })
     };
+
     let others = roster
         .members
         .iter()
@@ -154,7 +161,10 @@ pub(super) fn who_is_left_out(
     others.filter_map(finding).collect()
 }
 
-/// After `force-new-cluster` on two members, their logs have the same terms, and the shorter passes for a part of the other.
+/// Warns of each disk whose member has split off into a cluster of its own.
+///
+/// After `force-new-cluster` on two members, their logs have the same terms, so the shorter log looks like a prefix of
+/// the longer.
 pub(super) fn who_went_on_alone(roster: &Roster<'_>) -> Vec<Finding> {
     let is_member =
         |id| roster.members.iter().any(|it| it.listed.as_ref().is_some_and(|it| it.id == id));
@@ -189,12 +199,13 @@ pub(super) fn who_was_a_member(roster: &Roster<'_>) -> Vec<Finding> {
     roster.members.iter().filter_map(finding).collect()
 }
 
-/// The checks of the hosts would have the file's version installed, which cannot start on newer data, nor skip a minor
-/// version.
+/// Refuses a `cluster.version` whose minor version is older than the data's, or more than one ahead. The host checks
+/// would otherwise ask for an etcd that cannot start on that data.
 pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version);
     let written = on_disks.clone().min().filter(|_| remains.backup.is_none())?;
     let wanted = topology.cluster.version?;
+
     // A new cluster has the version 3.0 for a few seconds.
     let skipped = on_disks.max().filter(|newest| {
         newest.minor > 0 && newest.is_minor_before(wanted) && !newest.is_beside(wanted)
@@ -204,6 +215,7 @@ pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> 
         None if wanted.is_minor_before(written) => ("E0209", written),
         None => return None,
     };
+
     let message =
         format!("etcd {wanted} cannot start on the data, which is that of etcd {major}.{minor}");
     let help =
@@ -211,7 +223,8 @@ pub(super) fn unfit_version(topology: &Topology, remains: &RecoveryEvidence) -> 
     Some(Finding::refusal(code, message).help(help))
 }
 
-/// A start runs the etcd that is installed, and the checks of an upgrade need a quorum.
+/// Warns if `cluster.version` is a later minor version than the data's. The recovery could then upgrade the cluster
+/// unchecked: a start runs the installed etcd, and the upgrade checks need a quorum.
 pub(super) fn other_version(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
     let on_disks = remains.databases.values().filter_map(|database| database.cluster_version).max();
     // A new cluster has the version 3.0 for a few seconds.
@@ -220,6 +233,7 @@ pub(super) fn other_version(topology: &Topology, remains: &RecoveryEvidence) -> 
         .cluster
         .version
         .filter(|wanted| written.is_minor_before(*wanted) && !remains.is_downgrading())?;
+
     let Version { major, minor, .. } = written;
     Finding::warning("W0497", format!("the data is that of etcd {major}.{minor}, but the file says {wanted}"))
 .detail(format!("if all members start with {wanted}, the cluster is upgraded without the checks of an upgrade"))

@@ -1,4 +1,4 @@
-//! Whether a member comes back as it is after a boot.
+//! Checks that a member comes back after a reboot, with the same version and settings.
 
 use crate::base::finding::Finding;
 use crate::base::help::Hint;
@@ -16,7 +16,8 @@ pub(super) fn starts_etcd(start: &Start<'_>) -> Vec<Finding> {
     Vec::from_iter(would_not_start(start.job, start.facts))
 }
 
-/// The version of a unit's program is checked as for a restart.
+/// Refuses a reboot after which the stored image would run a different etcd version. The version of a unit's binary is
+/// checked as for a restart.
 pub(super) fn keeps_version(start: &Start<'_>) -> Vec<Finding> {
     let image = start.facts.stored.as_ref().and_then(|stored| stored.get(&Key::IMAGE));
     let next = image.and_then(image_version);
@@ -39,6 +40,7 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
     {
         return Some(refusal.detail(format!("`{manifest}` is missing")));
     }
+
     if let Supervisor::Engine(Standalone { name, starts_at_boot, .. }) = &facts.supervisor {
         if !starts_at_boot {
             return Some(
@@ -54,6 +56,7 @@ fn would_not_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
             )));
         }
     }
+
     let units = &facts.boot.disabled_units;
     (!units.is_empty()).then(|| {
         refusal.details(units.iter().map(|unit| format!("`{unit}` does not start at boot"))).help(
@@ -71,17 +74,20 @@ pub(crate) fn would_change_version(job: &Job, next: Version) -> Option<Finding> 
         .into()
 }
 
-/// Finds the stored settings that a restart would correct. Those that the member already runs with change nothing.
+/// Refuses a reboot that would activate stored settings that differ from the file. Values that the member already runs
+/// with are ignored.
 fn would_change_settings(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let mut corrections = StartSettings::new(job, facts, None).changes(facts);
     corrections.retain(|SettingChange { key, from, .. }| {
         let running = facts.running().map(|running| running.get(key).map(String::as_str));
         running.is_none_or(|now| !key.is_same(now, from.as_deref()))
     });
+
     let lines = SettingChange::by_file(&corrections).into_iter().flat_map(|(file, changes)| {
         let diff = changes.into_iter().flat_map(SettingChange::diff);
         [format!("`{file}` needs these changes:")].into_iter().chain(diff)
     });
+
     (!corrections.is_empty()).then(|| {
         refusal(job, "would not have the settings of the file")
             .details(lines)
@@ -89,8 +95,11 @@ fn would_change_settings(job: &Job, facts: &HostFacts) -> Option<Finding> {
     })
 }
 
-/// A restart keeps the host's listeners, so it would not correct these. The running ones are unknown once a
-/// configuration file has changed. The file's are then used, of which only the scheme and the port are certain.
+/// Refuses a reboot after which the member would lose a listener.
+///
+/// A restart keeps the host's listeners, so it would not correct this. The running listeners are unknown once a
+/// configuration file has changed. Those in the topology file are then used, of which only the scheme and the port are
+/// certain.
 fn would_stop_listening(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let (stored, host) = (facts.stored.as_ref()?.values(), &job.entry.as_ref()?.host);
     let sides = [

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// What an obstacle, or an outage, is about.
+/// The category of a problem that keeps a member from starting or serving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Cause {
@@ -21,7 +21,7 @@ pub(crate) enum Cause {
     Names,
     Memory,
     OpenFiles,
-    /// An etcd that its supervisor has not started holds the data.
+    /// An etcd that was started outside its supervisor is using the data.
     RunByHand,
     StartTimeout,
     Killed,
@@ -29,26 +29,26 @@ pub(crate) enum Cause {
     Stopped,
     Removed,
     OtherCluster,
-    /// It was added again, and its host has the data of the member that was removed.
+    /// The member was added again, but its host still has the removed member's data.
     OldData,
-    /// It was added, and has begun a cluster instead of joining.
+    /// The member was added, but bootstrapped its own cluster instead of joining.
     OwnCluster,
-    /// Its host has a copy of another member's data.
+    /// The member's host has a copy of another member's data.
     CopiedData,
-    /// It has begun again on an empty disk, and votes as if it had never acknowledged a write.
+    /// The member restarted on an empty disk, and votes as if it had never acknowledged a write.
     EmptyData,
-    /// It was added, and has not joined.
+    /// The member was added, but has not joined.
     NotJoined,
-    /// It tries to join, and was not added.
+    /// etcd tries to join, but was not added to the member list.
     NotAdded,
-    /// The member list has another address for it than its host.
+    /// The member's address in the member list differs from that of its host.
     OtherAddress,
-    /// Its data may have acknowledged writes that the other members lack.
+    /// The member's data may have acknowledged writes that the other members lack.
     Split,
-    /// It serves, but another directory has its ids and writes that it lacks.
+    /// The member serves, but another directory has the same ids, and writes that the member lacks.
     UnusedData,
     UnseenHost,
     Unknown,
-    /// etcdplan cannot see or manage this, although etcd may well run.
+    /// etcdplan cannot inspect or manage this setup, although etcd may run fine.
     Unsupported,
 }

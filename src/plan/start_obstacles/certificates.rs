@@ -16,7 +16,7 @@ const SERVER: &str = "ETCD_CERT_FILE";
 /// The certificate that a member presents when it connects to a peer. The default is its peer certificate.
 pub(super) const PEER_CLIENT: &str = "ETCD_PEER_CLIENT_CERT_FILE";
 
-/// etcd exits if it must listen on https and has no certificate.
+/// Refuses an https listener that has neither a certificate nor automatic TLS, because etcd would exit.
 pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
     let sides = [
         ("ETCD_LISTEN_PEER_URLS", PEER, "ETCD_PEER_AUTO_TLS"),
@@ -28,6 +28,7 @@ pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
             && start.get(certificate).is_none()
             && !start.get(automatic).is_some_and(Key::is_true)
     });
+
     let findings = lacking.map(|(_, certificate, _)| {
         start
             .refusal(format!(
@@ -39,7 +40,7 @@ pub(super) fn are_configured(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// An etcd image contains no certificates, so a new certificate path must be inside a volume.
+/// Checks that each new TLS file of a container is inside a volume, because an etcd image contains no certificates.
 pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
     let files = start
         .changes
@@ -51,6 +52,7 @@ pub(super) fn are_mounted(start: &Start<'_>) -> Vec<Finding> {
         supervisor.host_path(path).is_none() && supervisor.credential(path).is_none()
     };
     let outside: BTreeSet<_> = files.filter(is_outside).collect();
+
     let findings = outside.into_iter().map(|path| {
         start
             .refusal(format!(
@@ -73,6 +75,7 @@ pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
             Some(FileState::Readable) if is_certificate(key) => "has no certificate".to_owned(),
             Some(FileState::Readable | FileState::Certificate(_)) | None => continue,
         };
+
         if reported.insert(path.clone()) {
             let finding = start
                 .refusal(format!("`{path}` {problem}"))
@@ -89,7 +92,8 @@ pub(super) fn are_readable(start: &Start<'_>) -> Vec<Finding> {
     findings
 }
 
-/// etcd exits if a certificate was issued for another key, as after a renewal of which only one file was copied.
+/// Checks that each certificate matches its private key. Otherwise etcd exits, as after a renewal in which only one
+/// file was copied.
 pub(super) fn match_their_keys(start: &Start<'_>) -> Vec<Finding> {
     let used = key_pairs(start.values, &start.facts.supervisor);
     let unfit = start.facts.readiness.key_pairs.iter().filter(|pair| {
@@ -105,6 +109,7 @@ pub(super) fn match_their_keys(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
+/// Checks the dates, host names and key usages of the member's own certificates.
 pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
     let Some(entry) = &start.job.entry else { return Vec::new() };
     let mut findings = Vec::new();
@@ -114,6 +119,7 @@ pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
         let is_own = [PEER, SERVER, PEER_CLIENT].contains(&key.as_str());
         findings.extend(is_own.then(|| check_dates(start, key.as_str())).flatten());
     }
+
     findings.extend(check_host_name(start, PEER, &entry.peer_urls));
     // Clients may use a name that the member does not advertise. So if the member already serves these URLs, a
     // mismatch is only a warning.
@@ -123,26 +129,31 @@ pub(super) fn are_valid(start: &Start<'_>) -> Vec<Finding> {
     if let Some(mismatch) = check_host_name(start, SERVER, &own) {
         findings.push(if has_served { as_warning(code::CLIENT_NAME, mismatch) } else { mismatch });
     }
+
     findings.extend(check_client_usage(start));
     findings.extend(check_server_usage(start, PEER, &entry.peer_urls));
     findings.extend(check_server_usage(start, SERVER, &entry.client_urls));
+
     let mut reported = BTreeSet::new();
     findings.retain(|finding| reported.insert(finding.message.clone()));
     findings
 }
 
+/// Lists the certificate checks that could not be made, each with the reason.
 pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     let paths = files(start.values, &start.facts.supervisor).map(|(_, path)| path);
     let unseen: BTreeSet<_> =
         paths.filter(|path| !start.facts.readiness.files.contains_key(path)).collect();
     let mut gaps: Vec<_> =
         unseen.into_iter().map(|path| format!("the file `{path}`: it was not read")).collect();
+
     let named = start.values.iter().filter(|(key, _)| names_a_file(key)).map(|(_, path)| path);
     let is_opaque =
         |path: &&String| start.facts.supervisor.credential(path) == Some(Credential::Opaque);
     for path in named.filter(is_opaque).collect::<BTreeSet<_>>() {
         gaps.push(format!("the credential `{path}`: only systemd can read it"));
     }
+
     for (certificate, key) in key_pairs(start.values, &start.facts.supervisor) {
         let mut compared = start.facts.readiness.key_pairs.iter();
         let is_compared = compared.any(|pair| pair.certificate == certificate && pair.key == key);
@@ -152,10 +163,12 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
             ));
         }
     }
+
     let has_certificate = [PEER, SERVER].iter().any(|key| certificate(start, key).is_some());
     if has_certificate && start.facts.readiness.time.is_none() {
         gaps.push("the dates of the certificates: `date` gives no plausible time".to_owned());
     }
+
     gaps
 }
 
@@ -212,7 +225,7 @@ fn certificate<'a>(start: &Start<'a>, setting: &str) -> Option<(String, &'a Cert
     Some((path, certificate))
 }
 
-/// A file that could not be read has a finding of its own.
+/// Whether the probe could read this file. An unreadable file is reported separately.
 fn is_read(start: &Start<'_>, path: &str) -> bool {
     let state = start.facts.readiness.files.get(path);
     matches!(state, Some(FileState::Readable | FileState::Certificate(_)))

@@ -11,7 +11,7 @@ use crate::plan::start_obstacles::{Occasion, Start};
 const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member with that host in the file";
 const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";
 
-/// The one reason why no other check of a start would make sense.
+/// Refuses a container setup in which etcdplan cannot start the member at all, so that no other check makes sense.
 pub(super) fn obstacle_to_start(start: &Start<'_>) -> Option<Finding> {
     let Start { job, facts, values, .. } = *start;
     let problem = match facts.unsupported {
@@ -40,10 +40,12 @@ pub(super) fn obstacle_to_start(start: &Start<'_>) -> Option<Finding> {
             }
         }
     };
+
     Some(refusal(job, problem).help(ELSEWHERE_HELP))
 }
 
-/// A member that cannot be started again can still be stopped, so that it can be replaced on another host.
+/// Refuses a container that etcdplan cannot stop. A member that cannot be started again can still be stopped, so that
+/// it can be replaced on another host.
 pub(super) fn obstacle_to_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let problem = match facts.unsupported {
         Some(Unsupported::Swarm) => "is a task of a swarm, which starts it again wherever it likes",
@@ -65,13 +67,15 @@ pub(super) fn obstacle_to_stop(job: &Job, facts: &HostFacts) -> Option<Finding> 
     Some(refusal(job, problem).help(EXEC_HELP))
 }
 
-/// The flags and variables of an existing container cannot be changed.
+/// Refuses to change settings that exist only in a container, and in no file. The flags and variables of an existing
+/// container cannot be changed.
 pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
     let fixed = start.changes.iter().filter(|change| change.place.syntax == Syntax::Engine);
     let names: Vec<_> = fixed.map(|change| change.key.as_str()).collect();
     if names.is_empty() {
         return Vec::new();
     }
+
     let unread = start.facts.unread_file.iter();
     refusal(start.job, "needs different settings, but no file has them: only its container does")
         .detail(format!("`{}` would change", names.join("`, `")))
@@ -81,7 +85,8 @@ pub(super) fn has_a_file(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// Compose keeps the container unless its file or its image has changed.
+/// Checks that compose can recreate the container, and reports what the new one would lack. Compose keeps the container
+/// unless its file or its image has changed.
 pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
     let edits = start.changes.iter().any(|change| change.place.syntax != Syntax::ConfigFile);
     let due = start
@@ -90,6 +95,7 @@ pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
         .as_ref()
         .filter(|next| start.occasion == Occasion::AsPlanned && (next.is_due || edits));
     let Some(Recreation { would_fail, losses, files, .. }) = due else { return Vec::new() };
+
     if *would_fail {
         return refusal(
             start.job,
@@ -98,6 +104,7 @@ pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
         .help(Hint::new("install version 2 of compose").on_host())
         .into();
     }
+
     let help = "to keep something, add it to the compose file";
     if let Some((key, path)) =
         start.values.iter().find(|(key, path)| names_a_file(key) && files.contains(path))
@@ -109,17 +116,20 @@ pub(super) fn can_be_made_again(start: &Start<'_>) -> Vec<Finding> {
         .help(help)
         .into();
     }
+
     let lost = losses
         .iter()
         .cloned()
         .chain((!files.is_empty()).then(|| format!("the files `{}`", files.join("`, `"))));
+
     let member = &start.job.member;
     let problem = format!("a new container for {member} would lack what was added to the old one");
     let warning = start.warning("W0581", problem).details(lost).help(help);
     Vec::from_iter((!warning.details.is_empty()).then_some(warning))
 }
 
-/// A unit that runs `compose up` in the foreground may end with the old container, and take the other services with it.
+/// Warns before a restart if something else may also manage the container. A unit that runs `compose up` in the
+/// foreground may end with the old container, and take the other services with it.
 pub(super) fn has_no_second_owner(start: &Start<'_>) -> Vec<Finding> {
     let is_alone =
         matches!(start.facts.supervisor, Supervisor::Engine(Standalone { owns_data: true, .. }));
@@ -128,6 +138,7 @@ pub(super) fn has_no_second_owner(start: &Start<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
+
     let member = &start.job.member;
     start
         .warning("W0514", format!("something else may react when the container of {member} ends"))
@@ -136,7 +147,8 @@ pub(super) fn has_no_second_owner(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// A stop leaves the compose file as it is.
+/// Warns that a later `compose up` would start a stopped member again, because a stop leaves the compose file
+/// unchanged.
 pub(crate) fn compose_would_start(job: &Job, facts: &HostFacts) -> Option<Finding> {
     let (host, member) = (&job.origin().host, job.subject());
     let place = match (&facts.supervisor, &facts.unread_file) {
@@ -153,6 +165,7 @@ pub(crate) fn compose_would_start(job: &Job, facts: &HostFacts) -> Option<Findin
         (_, Some(unread)) => format!("from `{}`", unread.file),
         _ => return None,
     };
+
     Finding::warning("W0580", format!("`{host}`: a later `compose up` would start {member} again"))
         .help(format!("after this plan, delete its service {place}"))
         .into()

@@ -21,10 +21,12 @@ pub(super) fn directory_matches_settings(start: &Start<'_>) -> Vec<Finding> {
     if start.facts.stored.is_none() {
         return Vec::new();
     }
+
     let is_same_path = |next: &str, path: &str| Key::DATA_DIR.is_same(Some(next), Some(path));
     let is_arriving = start.job.is_new() || start.job.replaces_cluster();
     let is_at_root =
         |next: &str| !start.values.contains_key(&Key::DATA_DIR) && next.rfind('/') == Some(0);
+
     match data_dir(start.values, &start.facts.supervisor) {
         Some(next) if is_arriving && is_at_root(&next) => start
             .refusal(format!("no data directory is set for {member}, so etcd would use `{next}`"))
@@ -77,11 +79,13 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             && replaced.is_some_and(|(_, restored)| owner.cluster == restored)
             && start.members.iter().all(|lost| lost.id != owner.member)
     };
+
     if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own && !has_joined(owner)) {
         if replaced.is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster)) {
             let evidence = format!("`{}` has data of cluster {}", start.host(), owner.cluster);
             return another_recovery(evidence).into();
         }
+
         let stays = |live: &&LiveMember| {
             live.id == owner.member
                 && Some(owner.cluster) == job.cluster
@@ -97,6 +101,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
                 .help("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`")
                 .into();
         }
+
         let rename =
             shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
         return start
@@ -108,6 +113,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             ))
             .into();
     }
+
     if start.facts.process.as_ref().is_some_and(|it| it.has_deleted_database) && !job.is_new() {
         // A snapshot of a deleted file hangs in etcd 3.4.23 and 3.5.16, so the backup comes from a peer.
         let mut healthy = start
@@ -125,6 +131,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
             .help(Hint::new("replace it").run(Flag::replace(member)).next())
             .into();
     }
+
     match data.state {
         DataState::Whole => Vec::new(),
         DataState::Empty | DataState::EmptyLog | DataState::WithoutLog if job.is_new() => {
@@ -153,6 +160,7 @@ pub(super) fn belongs_to_member(start: &Start<'_>) -> Vec<Finding> {
     }
 }
 
+/// Checks the owner and permissions of the data, and warns if a new member's directory does not exist yet.
 pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
     let (readiness, user) = (&start.facts.readiness, start.facts.supervisor.user());
     let data = &start.facts.data;
@@ -188,6 +196,7 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
         let help = Hint::default().run_on_host(format!("sudo {}", commands.join(" && sudo ")));
         start.refusal(first).details(others).help(help)
     });
+
     let sandbox = start.facts.supervisor.sandbox();
     let is_unexpected = |folder: &&String| {
         let is_new_volume = |container: &Container| {
@@ -202,10 +211,12 @@ pub(super) fn is_accessible(start: &Start<'_>) -> Vec<Finding> {
             .warning("W0521", format!("`{folder}` does not exist, and will be created"))
             .detail("if this directory should be on a separate disk, that disk is not mounted")
     });
+
     closed.into_iter().chain(missing).collect()
 }
 
-/// A hardened unit sees most folders read-only. etcd makes a new log in a folder beside its WAL directory.
+/// Checks that the systemd unit may write to the data and WAL directories. A hardened unit sees most directories
+/// read-only, and etcd creates a new log in a sibling of its WAL directory.
 pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
     let HostFacts { supervisor, data, readiness, .. } = start.facts;
     let Some(Unit { name, sandbox, .. }) = supervisor.plain_unit() else { return Vec::new() };
@@ -217,6 +228,7 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
             _ => wal.as_str(),
         })
     });
+
     let problem = |[path, real]: [&str; 2]| {
         let refusal = start.refusal(format!("`{name}` may not write to `{path}`"));
         if readiness.has_made_up_user && start.job.arrives() && !sandbox.owns(path) {
@@ -228,20 +240,24 @@ pub(super) fn is_writable_for_unit(start: &Start<'_>) -> Vec<Finding> {
         let help = format!("add `ReadWritePaths={path}` to the unit in a drop-in file");
         Some(refusal.detail(format!("the unit has `{directive}`")).help(help))
     };
+
     [[&*data.path, &*data.real_path]].into_iter().chain(log).filter_map(problem).collect()
 }
 
-/// Asks the rule book about a start that the host makes by itself. The gate judges those that a step makes.
+/// Checks that the database fits the quota when the host starts etcd by itself, as after a boot. The safety gate
+/// applies the same rule to planned starts.
 pub(super) fn fits_quota(start: &Start<'_>) -> Vec<Finding> {
     let is_judged = start.occasion != Occasion::AsPlanned && start.facts.stored.is_some();
     let Some(quota) = quota_setting(start.values.get(QUOTA)).filter(|_| is_judged) else {
         return Vec::new();
     };
+
     let voters = start.members.iter().filter(|member| member.role == Role::Voter);
     let size = voters.filter_map(|member| member.db_size).max();
     let others = start.members.iter().filter_map(|member| member.quota).min();
     let present = start.job.live.as_ref().and_then(|live| live.quota).or(others);
     let next = NextQuota { quota, present, size, situation: Situation::Restart };
+
     let found = next.finding(&start.job.member).filter(|it| it.severity > Severity::Warning);
     let on_host = |it: Finding| Finding {
         details: it.details,

@@ -1,4 +1,4 @@
-//! Whether the file systems take what a step writes, and whether the next boot mounts the same ones.
+//! Checks that the file systems accept what a step writes, and that the next boot mounts the same ones.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,14 @@ use crate::evidence::hosts::{AtBoot, FileSystem, HostFacts, ListedMount};
 use crate::plan::job::Job;
 use crate::plan::start_obstacles::{Occasion, Start, boot};
 
-/// Enough for a few files of settings.
+/// The free space needed to write a few configuration files.
 const SMALL_KIB: u64 = 64;
 
-/// etcd reserves two WAL segments of 64 MB.
+/// The space that a new WAL needs: etcd preallocates two segments of 64 MB.
 pub(crate) const WAL_KIB: u64 = 125_000;
 
-/// The leader sends its whole database, which takes extra space until the member has applied it.
+/// Checks the free space for the data and the WAL. A new member needs twice the size of the data: the leader sends its
+/// whole database, which takes extra space until the member has applied it.
 pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
     let readiness = &start.facts.readiness;
     let largest = start.peers.iter().map(|peer| peer.used_kib).max().unwrap_or_default();
@@ -26,6 +27,7 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
         .and_then(disk)
         .filter(|wal| disk(&data.path).is_some_and(|own| own.device != wal.device));
     let for_wal = if apart.is_none() { WAL_KIB } else { 0 };
+
     // A member that has run before has preallocated its next WAL segment. It still needs a little room, because
     // nothing starts on a full disk.
     let needed = if start.job.is_new() {
@@ -36,6 +38,7 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
     let of_wal = apart
         .filter(|_| start.job.arrives())
         .map(|wal| (wal.free_kib, WAL_KIB.saturating_sub(readiness.wal_kib), " for the WAL"));
+
     let findings = [(readiness.free_kib, needed, "")].into_iter().chain(of_wal).filter_map(
         |(free, needed, purpose)| {
             let free = free.filter(|free| *free < needed)?;
@@ -56,7 +59,8 @@ pub(super) fn has_room(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// [`has_room`] judges the room for the data and the WAL. Each file system is reported once.
+/// Refuses a start that must write to a read-only or full file system, reporting each file system once. [`has_room`]
+/// checks the space for the data and the WAL.
 pub(super) fn take_writes(start: &Start<'_>) -> Vec<Finding> {
     let HostFacts { data, supervisor, readiness, boot, .. } = start.facts;
     let enables = start.occasion == Occasion::AsPlanned
@@ -68,6 +72,7 @@ pub(super) fn take_writes(start: &Start<'_>) -> Vec<Finding> {
         .chain(supervisor.boot_record().filter(|_| enables))
         .chain(supervisor.work_folders());
     let wal = data.wal_dir.as_deref().map(|wal| (wal, 0));
+
     let mut found = BTreeMap::new();
     for (path, needed) in
         [(data.path.as_str(), 0)].into_iter().chain(wal).chain(small.map(|path| (path, SMALL_KIB)))
@@ -78,10 +83,12 @@ pub(super) fn take_writes(start: &Start<'_>) -> Vec<Finding> {
             start.refusal(format!("the start of {} cannot write to `{path}`", start.job.member));
         found.entry(disk.device).or_insert(refusal.detail(evidence).help(remedy));
     }
+
     found.into_values().collect()
 }
 
-/// etcd makes a new WAL in `DIRECTORY.tmp`, and renames that (`wal.Create`). A mount point cannot be replaced.
+/// Refuses a new member's WAL directory if it is a mount point. etcd creates the WAL in `DIRECTORY.tmp` and renames it
+/// (`wal.Create`), but a mount point cannot be replaced.
 pub(super) fn can_create_wal(start: &Start<'_>) -> Vec<Finding> {
     let HostFacts { data, supervisor, readiness, .. } = start.facts;
     let Some(wal) = data.wal_dir.as_ref().filter(|_| start.job.is_new()) else { return Vec::new() };
@@ -96,8 +103,8 @@ pub(super) fn can_create_wal(start: &Start<'_>) -> Vec<Finding> {
     }))
 }
 
-/// What a job cannot write in order to keep its member down, or to take the data away. The caller decides whether a later
-/// step depends on that.
+/// Returns a refusal if a read-only or full disk keeps a job from disabling its member or discarding its data. The
+/// caller decides whether a later step depends on that.
 pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
     // A link is deleted and a folder renamed even on a full disk, but an engine writes a file.
     let needed = if facts.supervisor.container().is_some() { SMALL_KIB } else { 0 };
@@ -110,6 +117,7 @@ pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
         .map(|path| (path, needed, "be disabled"))
         .into_iter()
         .chain(data.map(|path| (path.as_str(), 0, "discard its data")));
+
     paths.find_map(|(path, needed, work)| {
         let (evidence, remedy) = fault(facts.readiness.file_systems.get(path)?, needed)?;
         let message =
@@ -118,13 +126,14 @@ pub(crate) fn block_stop(job: &Job, facts: &HostFacts) -> Option<Finding> {
     })
 }
 
-/// The evidence and the remedy, if root cannot write this much.
+/// Returns the evidence and the remedy if the file system is read-only, or root has less than `needed_kib` free on it.
 fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, String)> {
     let point = &disk.mount_point;
     if disk.is_read_only {
         let help = format!("make `{point}` writable; if it has had errors, repair it first");
         return Some((format!("`{point}` is mounted read-only, or that path is immutable"), help));
     }
+
     let free = disk.free_kib?.saturating_add(disk.reserved_kib);
     let help = format!("free up space in `{point}`, which may lack blocks or inodes");
     (free < needed_kib).then(|| {
@@ -132,7 +141,8 @@ fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, String)> {
     })
 }
 
-/// ZFS and the host of a container mount without systemd, so a mount that is not listed may be in order.
+/// Checks that the next boot mounts the disk that has the data. An unlisted mount is only a warning, because ZFS and
+/// the host of a container mount without systemd.
 pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
     let (facts, member, boots) =
         (&start.facts.boot, &start.job.member, start.occasion == Occasion::AfterBoot);
@@ -142,6 +152,7 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
         }
         start.warning("W0563", format!("the data of {member} may not be mounted after a reboot"))
     };
+
     let at_risk = boots || start.job.arrives();
     let listed = facts.mounts.iter().filter_map(|mount| {
         let ListedMount { point, file, source, is_mounted, at_boot } = mount;
@@ -165,6 +176,7 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
             (true, AtBoot::ReadOnly) => ("is mounted read-only by the next boot", boots),
             (false, _) => ("is not mounted", false),
         };
+
         let finding = finding(is_certain)
             .detail(format!("`{file}` has `{source}` for `{point}`"))
             .detail(format!("`{point}` {evidence}"));
@@ -178,6 +190,7 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
                 .help(format!("correct `{file}`, so that a boot mounts the disk that has the data"))
         })
     });
+
     let volatile = facts
         .volatile_mount
         .iter()
@@ -185,6 +198,7 @@ pub(super) fn survive_a_boot(start: &Start<'_>) -> Vec<Finding> {
     let unlisted = facts.unlisted_mount.iter().map(|point| {
         finding(false).detail(format!("`{point}` is neither in `/etc/fstab` nor a mount unit"))
     });
+
     // A restart makes neither of these worse.
     listed.chain(volatile.chain(unlisted).filter(|_| at_risk)).collect()
 }

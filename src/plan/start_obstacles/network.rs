@@ -21,6 +21,7 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
         && facts.data.state == DataState::Empty
         && !start.job.is_new()
         && start.job.live.iter().any(|live| live.health == Health::Healthy);
+
     // If the stored settings were not understood, etcd may run in a container with its own network. The
     // addresses and ports of the host then prove nothing.
     for key in LISTENERS.iter().filter(|_| facts.stored.is_some()) {
@@ -37,6 +38,7 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
                 };
                 findings.push(start.refusal(problem).help(help));
             }
+
             let others = facts.readiness.listeners.iter().filter(|listener| {
                 !facts.is_own(listener)
                     && !runs_unseen
@@ -53,10 +55,12 @@ pub(super) fn can_listen(start: &Start<'_>) -> Vec<Finding> {
             }
         }
     }
+
     findings
 }
 
-/// In older releases, the TLS server of a port may also take its plain gRPC connections (a race in `embed/serve.go`).
+/// Refuses to begin serving http and https on one client port with an older etcd. Its TLS server may also take the
+/// plain gRPC connections (a race in `embed/serve.go`).
 pub(super) fn can_share_client_port(start: &Start<'_>) -> Vec<Finding> {
     let Some(version) = program::next_version(start) else { return Vec::new() };
     let fixed = if version.minor < 5 { Version::new(3, 4, 25) } else { Version::new(3, 5, 8) };
@@ -69,6 +73,7 @@ pub(super) fn can_share_client_port(start: &Start<'_>) -> Vec<Finding> {
             && is_shared(&change.to)
             && !is_shared(&change.from)
     });
+
     // A new member inherits what its peers already run with, and may be a repair.
     Vec::from_iter((begins_to_share && version < fixed && !start.job.is_new()).then(|| {
         start
@@ -77,8 +82,8 @@ pub(super) fn can_share_client_port(start: &Start<'_>) -> Vec<Finding> {
     }))
 }
 
-/// A container with a network of its own has none of the host's addresses, and is reached only at the ports that it
-/// publishes.
+/// Checks the URLs of a container that has its own network. It cannot listen on the host's addresses, and is reachable
+/// only at its published ports.
 pub(super) fn is_reachable_in_container(start: &Start<'_>) -> Vec<Finding> {
     let apart = start.facts.supervisor.container().filter(|container| !container.has_host_network);
     let Some(container) = apart.filter(|_| start.facts.stored.is_some()) else { return Vec::new() };
@@ -91,6 +96,7 @@ pub(super) fn is_reachable_in_container(start: &Start<'_>) -> Vec<Finding> {
             .refusal(format!("the container has its own network, so etcd cannot listen on `{url}`"))
             .help("set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`")
     });
+
     let advertised =
         start.job.entry.iter().flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
     let is_closed = |url: &&Url| {
@@ -99,10 +105,11 @@ pub(super) fn is_reachable_in_container(start: &Start<'_>) -> Vec<Finding> {
     let closed = advertised
         .filter(is_closed)
         .map(|url| start.refusal(format!("the container does not publish the port of `{url}`")));
+
     unbound.chain(closed).collect()
 }
 
-/// The file has dropped a listener, but the host serves it through a wildcard that another listener needs.
+/// Warns if a listener that the file has dropped stays open through a wildcard in the host's settings.
 pub(super) fn closes_listeners(start: &Start<'_>) -> Vec<Finding> {
     let all: Vec<_> = LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
     let is_listed =
@@ -120,7 +127,7 @@ pub(super) fn closes_listeners(start: &Start<'_>) -> Vec<Finding> {
     still_open.collect()
 }
 
-/// Warns if a member would begin to listen on all addresses only because its host name gives none.
+/// Warns if a member would begin to listen on all addresses only because no address was found for its host name.
 pub(super) fn listens_no_wider(start: &Start<'_>) -> Vec<Finding> {
     let guessed: Vec<_> = start.job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect();
     let open_ports = |urls: &Option<String>| -> BTreeSet<_> {
@@ -131,6 +138,7 @@ pub(super) fn listens_no_wider(start: &Start<'_>) -> Vec<Finding> {
     let of_peers = start.peers.iter().flat_map(|peer| &peer.listeners);
     let of_peers = of_peers.filter(|listener| start.job.is_new() && is_on_all_addresses(listener));
     let of_peers: BTreeSet<_> = of_peers.map(|listener| Some(listener.port)).collect();
+
     let widened = start.changes.iter().filter(|change| {
         let before = &open_ports(&change.from) | &of_peers;
         guessed.contains(&change.key.as_str()) && !open_ports(&change.to).is_subset(&before)
@@ -143,6 +151,7 @@ pub(super) fn listens_no_wider(start: &Start<'_>) -> Vec<Finding> {
     )
 }
 
+/// Lists the network checks that could not be made because the host lacks a tool.
 pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     let gaps = start.facts.lacking.checks.iter().map(|tool| {
         let what = match tool.as_str() {
@@ -155,8 +164,8 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     gaps.collect()
 }
 
-/// The kubelet kills an etcd that does not answer its probes. That happens minutes after a start that looked
-/// successful.
+/// Checks that changed listeners still serve the kubelet's probes. Otherwise the kubelet kills etcd, minutes after a
+/// start that looked successful.
 pub(super) fn serves_kubelet_probes(start: &Start<'_>) -> Vec<Finding> {
     let Supervisor::Kubelet(kubelet) = &start.facts.supervisor else { return Vec::new() };
     let listeners: Vec<_> =
@@ -170,11 +179,13 @@ pub(super) fn serves_kubelet_probes(start: &Start<'_>) -> Vec<Finding> {
         };
         covers(listener, probe) || (is_same_port && is_there)
     };
+
     let is_changed = start.changes.iter().any(|change| LISTENERS.contains(&change.key));
     let lost = kubelet
         .probes
         .iter()
         .filter(|probe| is_changed && !listeners.iter().any(|listener| serves(listener, probe)));
+
     let findings = lost.map(|probe| {
         start
             .refusal(format!(
@@ -216,6 +227,7 @@ fn failed_connection<'a>(start: &Start<'a>) -> Option<(&'a String, &'a Reach, bo
     let needed = || start.members.iter().filter(|member| must_answer(member));
     let runs = |to: &str| is_listed(to) && needed().any(|member| is_at(&member.peer_urls, to));
     let is_own = |to: &str| start.job.entry.iter().any(|entry| is_at(&entry.peer_urls, to));
+
     let outward = start
         .facts
         .readiness

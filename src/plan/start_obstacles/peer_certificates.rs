@@ -39,7 +39,8 @@ impl From<String> for HandshakeFailure {
     }
 }
 
-/// Every member connects to every other, so both directions must work.
+/// Refuses a start if the member and its peers would reject each other's certificates. Every member connects to every
+/// other, so both directions must work.
 pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Finding> {
     let name = start.job.member.clone();
     let own = Peer { name, facts: start.facts, values: start.values.clone() };
@@ -48,6 +49,7 @@ pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Fin
         .flat_map(|other| [handshake_failure(&own, other), handshake_failure(other, &own)])
         .flatten()
         .collect();
+
     let message = format!("{} and its peers would not accept each other's certificates", own.name);
     let mut lines = Vec::new();
     for HandshakeFailure { line, .. } in &faults {
@@ -55,6 +57,7 @@ pub(crate) fn peers_accept(start: &Start<'_>, others: &[Peer<'_>]) -> Option<Fin
             lines.push(line);
         }
     }
+
     let refusal = Finding::refusal("E0522", message).details(lines);
     if faults.iter().any(|fault| fault.is_ca_expired) {
         return Some(refusal.help(AFTER_THE_CA));
@@ -72,6 +75,7 @@ fn handshake_failure(client: &Peer<'_>, server: &Peer<'_>) -> Option<HandshakeFa
     if !listeners.iter().all(Url::is_https) || listeners.is_empty() {
         return None;
     }
+
     let shown = if client.has(PEER_CLIENT) { PEER_CLIENT } else { PEER };
     // With a CA file, etcd asks for a certificate even without `--peer-client-cert-auth`.
     let asks = server.has(CA);
@@ -89,6 +93,7 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
     if has_ended(shown.expires) {
         return Some(format!("`{path}` of {} has expired", owner.name).into());
     }
+
     let is_anchor = |ca: &&Certificate| {
         shown.all().any(|certificate| certificate.is_issued_by(ca)) || shown.subject == ca.subject
     };
@@ -102,10 +107,12 @@ fn rejects(verifier: &Peer<'_>, owner: &Peer<'_>, setting: &str) -> Option<Hands
                 .into(),
         );
     };
+
     if has_ended(end) {
         let line = format!("`{issuer}` in `{ca_path}` of {verifier} has expired");
         return Some(HandshakeFailure { line, is_ca_expired: true });
     }
+
     let issuers = shown.following.iter().chain(trusted.all()).filter(|ca| shown.is_issued_by(ca));
     let end = issuers.map(|ca| ca.expires).max()?;
     has_ended(end).then(|| format!("`{issuer}` in `{path}` of {owner} has expired").into())

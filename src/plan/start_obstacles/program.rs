@@ -27,12 +27,13 @@ pub(super) fn exists(start: &Start<'_>) -> Vec<Finding> {
     start.refusal(problem).help("install etcd at that path").into()
 }
 
-/// The image must already be on the host: the kubelet or a unit stops the old etcd before it finds out that it cannot
-/// pull the new image.
+/// Checks that the image is already on the host. The kubelet or a unit stops the old etcd before it finds out that it
+/// cannot pull the new image.
 pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
     let Some(image) = start.values.get(&Key::IMAGE).filter(|_| !start.awaits_install) else {
         return Vec::new();
     };
+
     let is_replaced =
         start.changes.iter().any(|change| change.key == Key::IMAGE && change.from.is_some());
     let is_upgrade = !start.job.is_new() && is_replaced;
@@ -41,6 +42,7 @@ pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
         .supervisor
         .container()
         .map_or_else(|| "crictl".to_owned(), |container| container.engine.to_string());
+
     match &start.facts.readiness.images {
         Some(images) if images.iter().any(|listed| is_same_image(listed, image)) => Vec::new(),
         Some(_) => start
@@ -57,13 +59,15 @@ pub(super) fn image_is_present(start: &Start<'_>) -> Vec<Finding> {
     }
 }
 
-/// etcd exits on an unknown flag, but ignores an unknown variable or an unknown key in its configuration file.
+/// Reports a setting that the installed etcd rejects. An unknown flag is a refusal, because etcd exits. An unknown
+/// variable or configuration key is a warning, because etcd ignores it.
 pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
     let Some(rejection) =
         start.facts.readiness.rejection.as_ref().filter(|_| !start.awaits_install)
     else {
         return Vec::new();
     };
+
     let refusal =
         start.refusal(format!("etcd rejects a setting of {}", start.job.member)).detail(rejection);
     let named =
@@ -78,6 +82,7 @@ pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
         }
         _ => refusal.help("correct it in `host.env`; an empty value there removes a setting"),
     };
+
     let unknown = rejection.strip_prefix("flag provided but not defined: -").map(Key::from_flag);
     // Two cases are not reported here. The etcd of a pod's old image cannot judge the flags of the new image,
     // and a removed flag has a finding of its own.
@@ -90,6 +95,7 @@ pub(super) fn accepts_flags(start: &Start<'_>) -> Vec<Finding> {
             format!("`{}`: etcd will ignore a setting of {}", start.host(), start.job.member);
         return Finding { message: message.into(), ..as_warning("W0518", refusal) }.into();
     }
+
     refusal.into()
 }
 
@@ -103,7 +109,7 @@ pub(super) fn has_no_removed_settings(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// A process outlives its binary, so a member that serves may never start again.
+/// Checks that `etcd --version` works. A process outlives its binary, so a member that serves may be unable to restart.
 pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
     let Readiness { version, rejection, tried_image, images, .. } = &start.facts.readiness;
     let is_present =
@@ -114,6 +120,7 @@ pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
     {
         return start.refusal(format!("`etcd --version` fails in the image `{image}`")).into();
     }
+
     let Some(Unit { program: Some(program), .. }) = start.facts.supervisor.plain_unit() else {
         return Vec::new();
     };
@@ -125,11 +132,14 @@ pub(super) fn runs(start: &Start<'_>) -> Vec<Finding> {
     {
         return Vec::new();
     }
+
     start.refusal(format!("`{program} --version` fails")).help("install etcd at that path").into()
 }
 
-/// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its
-/// peers: etcd refuses a minor version below the cluster's, and an older patch brings back fixed bugs.
+/// Checks that the installed etcd version is right for this start.
+///
+/// An upgrade only restarts etcd, so the version must be installed. A new member must not be older than its peers: etcd
+/// refuses a minor version below the cluster's, and an older patch brings back fixed bugs.
 pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
     let Some(installed) = installed_version(start).filter(|_| !start.awaits_install) else {
         return Vec::new();
@@ -162,6 +172,7 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
         let problem = format!("etcd {installed} is installed, but {needed} is needed");
         return needs_install(start, &problem, needed).into();
     }
+
     if let Some(planned) = planned.filter(|planned| installed != *planned) {
         let problem = format!("{member} must run etcd {planned}, but {installed} is installed");
         let mut refusal = needs_install(start, &problem, planned);
@@ -171,6 +182,7 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
         }
         return refusal.into();
     }
+
     let Some(needed) = needed_instead(installed) else {
         let warnings = [unplanned_upgrade(start, installed), unplanned_bugs(start, installed)];
         return warnings.into_iter().flatten().collect();
@@ -179,7 +191,8 @@ pub(super) fn version_fits(start: &Start<'_>) -> Vec<Finding> {
     needs_install(start, &problem, needed).into()
 }
 
-/// Without `cluster.version`, only the host shows that a start brings another version into the cluster.
+/// Warns of known bugs in an installed version that no member runs yet. Without `cluster.version`, only the host shows
+/// that a start introduces a different version.
 fn unplanned_bugs(start: &Start<'_>, installed: Version) -> Option<Finding> {
     let is_new = start.members.iter().all(|member| member.version != Some(installed));
     known_bugs_of_target(installed).filter(|_| is_new && start.topology.cluster.version.is_none())
@@ -211,6 +224,7 @@ fn needs_install(start: &Start<'_>, problem: &str, version: Version) -> Finding 
         .help("dpkg and apt restart etcd at once, without any check: see `etcdplan explain E0512`")
 }
 
+/// Lists the checks of the binary or image that could not be made, each with the reason.
 pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
     let mut gaps = Vec::new();
     let no_peer_shows =
@@ -226,6 +240,7 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
             "the version of etcd: no existing member's host shows which version is installed",
         );
     }
+
     if start.values.contains_key(&Key::IMAGE) && start.facts.readiness.images.is_none() {
         gaps.push("the image: neither `ctr` nor `crictl` lists the images");
     }
@@ -235,6 +250,7 @@ pub(super) fn gaps(start: &Start<'_>) -> Vec<String> {
             "whether the new image accepts all flags: etcdplan checked only for flags that are known to be removed",
         );
     }
+
     gaps.into_iter().map(str::to_owned).collect()
 }
 
@@ -248,7 +264,8 @@ fn removed(start: &Start<'_>, key: &Key) -> Option<Removed> {
     Removed::find(key, start.values.get(key)?, next_version(start)?)
 }
 
-/// `None` if the stored settings were not read.
+/// Whether a setting reaches etcd as a command-line flag. Returns `None` if that is unknown because the stored settings
+/// were not read.
 fn is_passed_as_flag(start: &Start<'_>, key: &Key) -> Option<bool> {
     let written =
         start.changes.iter().find(|change| change.key == *key).map(|change| &change.place);

@@ -32,6 +32,7 @@ fn refusal(start: &Start<'_>, denial: &Denial) -> Finding {
             Hint::new("give that path the label of etcd's own files: see `etcdplan explain E0512`")
         }
     };
+
     start
         .refusal(format!("SELinux does not let {action} `{path}`"))
         .detail(format!("the policy denies `{domain}` that access to the label `{label}`"))

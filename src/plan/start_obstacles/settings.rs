@@ -10,13 +10,15 @@ use crate::plan::start_obstacles::setting_rules::{self, proven};
 use crate::plan::start_obstacles::{Occasion, Start, program};
 use crate::topology::SettingsPolicy;
 
-/// Together with `initial-cluster`, each of these makes etcd exit: "multiple discovery or bootstrap flags are
-/// set".
+/// etcd's discovery settings. Together with `initial-cluster`, each makes etcd exit: "multiple discovery or bootstrap
+/// flags are set".
 const DISCOVERY: [&str; 4] =
     ["ETCD_DISCOVERY", "ETCD_DISCOVERY_SRV", "ETCD_DISCOVERY_TOKEN", "ETCD_DISCOVERY_ENDPOINTS"];
 
-/// etcdplan refuses to write settings that it cannot read. With `settings: check` it writes nothing, so it only
-/// warns, and lists the settings that the running process lacks.
+/// Reports stored settings that etcdplan cannot read.
+///
+/// This is a refusal if it would write them. With `settings: check` it writes nothing, so it only warns, and lists the
+/// settings that the running process lacks.
 pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
     let Some(why) = &start.facts.not_understood else { return Vec::new() };
     let (host, member) = (start.host(), &start.job.member);
@@ -30,6 +32,7 @@ pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
         .help("start etcd with your own programs: `driver: { kind: exec }`")
         .into();
     }
+
     let running = start.facts.running();
     let lacking = start.values.iter().filter(|(key, value)| {
         !key.is_same(running.and_then(|values| values.get(*key)).map(String::as_str), Some(value))
@@ -40,12 +43,13 @@ pub(super) fn are_understood(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// Whether anything says where etcd listens. By default it listens only on localhost.
+/// Whether the settings have a listen URL or an advertised client URL. By default, etcd listens only on localhost.
 pub(crate) fn has_urls(values: &Values) -> bool {
     LISTENERS.iter().chain([&Key::ADVERTISE_CLIENT_URLS]).any(|key| values.contains_key(key))
 }
 
-/// A unit starts without an optional environment file. A step would write the settings again.
+/// Checks that the stored settings still have the member's URLs, because a unit starts even if an optional environment
+/// file is missing. Planned starts are exempt: they write the settings again.
 pub(super) fn are_not_lost(start: &Start<'_>) -> Vec<Finding> {
     let is_remote = |live: &LiveMember| {
         live.client_urls.iter().any(|url| !url.is_localhost() && !url.is_socket())
@@ -59,6 +63,7 @@ pub(super) fn are_not_lost(start: &Start<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
+
     start
         .refusal(format!("`{file}` is missing, or has lost the settings of {}", start.job.member))
         .detail("no setting has a URL, so etcd listens only on localhost")
@@ -66,8 +71,9 @@ pub(super) fn are_not_lost(start: &Start<'_>) -> Vec<Finding> {
         .into()
 }
 
-/// Behind a wrapper, only the running process shows how the member's successor on this host would start. `now` has the
-/// facts from before the first step.
+/// Refuses a replacement on the same host if its etcd is set up to bootstrap a cluster instead of joining.
+///
+/// Behind a wrapper, only the running process shows that. `now` has the facts from before the first step.
 pub(crate) fn would_not_join(start: &Start<'_>, now: &HostFacts) -> Option<Finding> {
     let is_successor =
         start.job.is_new() && !start.job.replaces_cluster() && start.facts.process.is_none();
@@ -79,8 +85,10 @@ pub(crate) fn would_not_join(start: &Start<'_>, now: &HostFacts) -> Option<Findi
     })
 }
 
+/// Refuses settings with which etcd cannot start as a member: a faulty file, `force-new-cluster`, discovery or proxy
+/// mode.
 pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
-    // etcd has read its configuration file as it is now, whatever etcdplan makes of it.
+    // The running etcd has accepted its current configuration file, even if etcdplan finds fault with it.
     let places = || start.facts.stored.iter().flat_map(|stored| &stored.for_flags);
     let is_proven = |fault: &NotUnderstood| {
         proven(start).is_some_and(|running| running.contains_key(&Key::CONFIG_FILE))
@@ -94,6 +102,7 @@ pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
     });
     let mut findings: Vec<_> =
         by_file.chain(forced(start.host(), &start.job.member, start.facts)).collect();
+
     let discovery = DISCOVERY.into_iter().filter(|name| start.get(name).is_some());
     let discovery = discovery.filter(|_| start.get("ETCD_INITIAL_CLUSTER").is_some());
     let proxy = start.get("ETCD_PROXY").filter(|mode| *mode != "off").map(|_| "ETCD_PROXY");
@@ -103,6 +112,7 @@ pub(super) fn allow_a_start(start: &Start<'_>) -> Vec<Finding> {
         let problem = format!("{} cannot start as a member with `{name}`", start.job.member);
         findings.push(start.refusal(problem).help(format!("delete it from `{file}`")));
     }
+
     findings
 }
 
@@ -117,6 +127,7 @@ pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
             && ![secret_values::WITHHELD, secret_values::OTHER].contains(&&*own.value)
             && readiness.rejection.is_none()
     });
+
     let findings = kept.filter_map(|(key, own)| {
         let Mistake { problem, remedy } = Mistake::in_value(key, &own.value, readiness.version)?;
         // `doctor` may quote the refusal of a plan under the problem of another host.
@@ -134,7 +145,8 @@ pub(super) fn have_valid_values(start: &Start<'_>) -> Vec<Finding> {
     findings.collect()
 }
 
-/// Reports etcd's own verdict, if it is about this start and no other check names the mistake more exactly.
+/// Reports that etcd rejected these same settings in a trial start, unless another check names the mistake more
+/// exactly.
 pub(super) fn pass_validation(start: &Start<'_>) -> Vec<Finding> {
     let Some(rejected) = &start.facts.readiness.rejected_settings else { return Vec::new() };
     let was_tried = |values| RejectedSettings::to_try(values).as_ref() == Some(&rejected.tried);
@@ -142,6 +154,7 @@ pub(super) fn pass_validation(start: &Start<'_>) -> Vec<Finding> {
         && !proven(start).is_some_and(was_tried)
         && !start.awaits_install
         && program::next_version(start) == start.facts.readiness.version;
+
     let others = [
         have_valid_values,
         setting_rules::refusals,
@@ -152,6 +165,7 @@ pub(super) fn pass_validation(start: &Start<'_>) -> Vec<Finding> {
         .iter()
         .flat_map(|check| check(start))
         .any(|found| found.severity > Severity::Warning);
+
     Vec::from_iter(
         (is_certain && !is_named).then(|| rejected.refusal(start.host(), &start.job.member)),
     )
@@ -164,6 +178,7 @@ pub(crate) fn forced(host: &str, member: &str, facts: &HostFacts) -> Option<Find
     Some(Finding::refusal("E0515", message).help(help))
 }
 
+/// Refuses changes that cannot be written, because the file is not editable or the policy is `settings: check`.
 pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
     if start.topology.host.settings == SettingsPolicy::Write {
         // A container without a file has a refusal of its own.
@@ -181,6 +196,7 @@ pub(super) fn may_be_written(start: &Start<'_>) -> Vec<Finding> {
         .help("manage the member's settings yourself, and set `host: { settings: check }`")
         .into();
     }
+
     // A pod can start without the longer startup probe, so that change is not required.
     let needed = start.changes.iter().filter(|change| change.key != Key::STARTUP_FAILURES);
     let needed: Vec<_> = needed.cloned().collect();
@@ -213,11 +229,13 @@ pub(crate) fn unlike_its_peer(start: &Start<'_>, model: &SettingsSource<'_>) -> 
             && **key != Key::STARTUP_FAILURES
             && !asked.contains_key(key.as_str())
     });
+
     let lines = compared.filter_map(|(key, peers)| {
         let own = start.values.get(key).filter(|own| !key.is_same(Some(own), Some(peers)))?;
         Some(format!("{key}: this member has `{own}`, and {} has `{peers}`", model.member))
     });
     let lines: Vec<_> = lines.collect();
+
     let message = format!("{} keeps settings that differ from its peer's", start.job.member);
     let help = "to give all members one value, write it into `host.env`";
     (!lines.is_empty()).then(|| Finding::warning("W0517", message).details(lines).help(help))

@@ -27,6 +27,7 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
                 .into();
         }
     };
+
     let supervisor = start.facts.supervisor.name().unwrap_or_default();
     if start.facts.supervisor_runs_other_data {
         findings.push(
@@ -36,10 +37,12 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
                 .help("give this member a unit of its own: `host.unit`"),
         );
     }
+
     for other in &start.facts.other_starters {
         let problem = format!("{} also starts etcd on `{}`", other.name(), start.facts.data.path);
         findings.push(start.refusal(problem).help(other.how_to_disable()));
     }
+
     let is_own_data = start.facts.data.owner.map(|owner| owner.member)
         == start.job.live.as_ref().map(|live| live.id);
     if let Some(process) =
@@ -53,6 +56,7 @@ pub(super) fn can_start(start: &Start<'_>) -> Vec<Finding> {
                 .help(Hint::new("stop the process").run_on_host(format!("sudo kill {pid}"))),
         );
     }
+
     findings
 }
 
@@ -62,6 +66,7 @@ fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
         let help = Hint::default().run_on_host(format!("sudo systemctl unmask {name}"));
         return Some(start.refusal(format!("`{name}` is masked")).help(help));
     }
+
     // A step reloads the unit, and may write the missing file.
     let is_planned = start.occasion == Occasion::AsPlanned;
     if unit.is_rejected && (start.occasion == Occasion::AsItIs || start.facts.stored.is_none()) {
@@ -76,6 +81,7 @@ fn unit_problem(start: &Start<'_>, unit: &Unit) -> Option<Finding> {
         let problem = format!("`{name}` needs the environment file `{file}`, which is missing");
         return Some(start.refusal(problem).help("restore that file, or take it out of the unit"));
     }
+
     start.facts.readiness.lacks_account.then(|| {
         let problem = format!("the user `{}` or a group of `{name}` does not exist", unit.user);
         start.refusal(problem).help("create the user or group as on the other members")
@@ -90,6 +96,7 @@ fn kubelet_problems(start: &Start<'_>, kubelet: &Kubelet) -> Vec<Finding> {
             .help("set up the kubelet as on the other members")
             .into();
     }
+
     let down = (!kubelet.runs).then(|| {
         start
             .refusal("the kubelet is not running, so the static pod cannot start")
@@ -118,6 +125,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     if data.owner.is_none() && matches!(job.op(), Op::MoveData { .. }) {
         return None;
     }
+
     let runs = job.live.as_ref().is_some_and(|live| live.health.may_run());
     let is_needed = runs || job.stop_before().is_some() || purpose == Purpose::Destroy;
     if let Some(obstacle) =
@@ -125,6 +133,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     {
         return Some(if is_needed { obstacle } else { as_warning("W0512", obstacle) });
     }
+
     let finding = if let Some(other) = facts.other_starters.first() {
         let message = format!("`{host}`: {} would start {member} again", other.name());
         Finding::refusal("E0514", message).help(other.how_to_disable())
@@ -142,6 +151,7 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
             "disable whatever starts its etcd, then confirm it there: `sudo touch {mark}`"
         ))
     };
+
     Some(if data.state != DataState::Empty && job.stop_before().is_some() {
         finding
             .detail("without its data, the member could start an empty cluster at the same address")
@@ -156,7 +166,8 @@ pub(crate) fn stays_down(job: &Job, facts: &HostFacts, purpose: Purpose) -> Opti
     })
 }
 
-/// A script that finds no data has nothing to do, and succeeds. That is right only if the directory is the member's.
+/// Refuses a job if the member's data directory was not found. A script that finds no data has nothing to do and
+/// succeeds, which is correct only if it looked in the right directory.
 fn not_found(job: &Job, facts: &HostFacts, purpose: Purpose) -> Option<Finding> {
     let (data, deletes) = (&facts.data, matches!(job.op(), Op::Wipe { .. }));
     let runs = job.live.as_ref().is_some_and(|live| live.health == Health::Healthy);
@@ -167,6 +178,7 @@ fn not_found(job: &Job, facts: &HostFacts, purpose: Purpose) -> Option<Finding> 
     } else {
         runs_elsewhere || (data.is_guess && (runs || deletes || purpose == Purpose::Destroy))
     };
+
     is_unknown.then(|| {
         Finding::refusal(
             "E0514",

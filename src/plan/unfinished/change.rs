@@ -21,6 +21,7 @@ use crate::plan::way_back::{DATA_MAY_HAVE_MOVED, MEMBER_IS_REMOVED, NAME_OLD_VAL
 use crate::topology::{MemberSpec, Topology};
 
 impl UnfinishedWork {
+    /// Adds the hint for continuing the unfinished change to `finding`.
     pub(super) fn continue_change(&self, finding: &mut Finding) {
         let Some(intent) = self.intent() else {
             finding.details.push("the cluster has no record of its steps".into());
@@ -52,6 +53,7 @@ impl UnfinishedWork {
         else {
             return Ok(Vec::new());
         };
+
         // A plan that began in an outage or in the middle of a join does not show what the cluster was before.
         let base = &intent.base;
         let is_base_unknown =
@@ -62,6 +64,7 @@ impl UnfinishedWork {
         if intent.base.members.iter().any(|old| live.member(old.id).is_none()) {
             return Err(MEMBER_IS_REMOVED);
         }
+
         let is_move = |action: &&Action| matches!(action.op(), Op::MoveData { .. });
         let moves_left = self.remaining().iter().map(|step| step.action).filter(is_move).count();
         let old_host =
@@ -101,7 +104,8 @@ impl UnfinishedWork {
         Ok(vec![hint])
     }
 
-    /// Adds a hint whose command the planner accepts, or else what stands in its way.
+    /// Adds a hint to `finding` if the planner accepts its command, or else the reason why not. Without a file or a
+    /// live cluster, the hint is added unchecked.
     pub(super) fn offer(&self, finding: &mut Finding, hint: Hint) {
         match (&self.file, &self.live) {
             (Some(file), Some(live)) => {
@@ -156,7 +160,8 @@ impl UnfinishedWork {
         }
     }
 
-    /// Whether nothing but `--restart` asks for a start: neither the file, nor the record of the settings.
+    /// Whether a remaining start needs `--restart`, because neither the file nor the recorded settings would trigger
+    /// it.
     fn needs_restart_flag(&self, intent: &Intent, step: RemainingStep<'_>) -> bool {
         let name = &step.action.member;
         let Some(member) = step.now.filter(|member| member.name.is_some()) else { return false };
@@ -181,7 +186,8 @@ impl UnfinishedWork {
         command
     }
 
-    /// Whether this file is that of the apply, or at least gives the same steps. An older one would undo the change.
+    /// Whether this file is the one that the unfinished apply used, or gives the same steps. An older file would undo
+    /// the change.
     fn continues_with(&self, file: &Topology, intent: &Intent, command: &Command) -> bool {
         if intent.topology_digest == json::digest(file) || intent.is_upkeep() {
             return true;
@@ -201,7 +207,8 @@ impl UnfinishedWork {
             && self.remaining().iter().all(is_planned)
     }
 
-    /// The old members that the previous file would not restart by itself.
+    /// Returns the members that need `--restart` to back out, because applying the previous file would not restart
+    /// them.
     fn restarts_to_undo(&self, intent: &Intent, live: &Observation) -> BTreeSet<Name> {
         let needs_restart = |old: &&LiveMember| {
             let Some(now) = live.member(old.id) else { return false };
@@ -219,7 +226,8 @@ impl UnfinishedWork {
             .collect()
     }
 
-    /// The edit that undoes the apply. A deleted line restores a setting only with a record and its originals.
+    /// Describes the file edit that undoes the apply. Deleting a line restores a setting only if its original value is
+    /// recorded.
     fn undoing_edit(&self, intent: &Intent, file: &Topology, restarts: bool) -> String {
         let lacks_originals = !intent.with_new_settings.is_empty() && !keeps_originals(file);
         if (lacks_originals && !self.evidence.unfinished_starts.is_empty())
@@ -282,7 +290,7 @@ fn version_to_return_to(intent: &Intent, live: &Observation) -> Option<Version> 
     intent.base.members.iter().filter_map(changed).min()
 }
 
-/// The file as it must have been before the change, as far as the members show that.
+/// Reconstructs the topology from before the change, as far as the intent's member list shows it.
 fn previous_topology(file: &Topology, intent: &Intent, version: Option<Version>) -> Topology {
     let mut previous = Topology { members: Vec::new(), ..file.clone() };
     for old in &intent.base.members {

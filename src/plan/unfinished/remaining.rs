@@ -1,4 +1,4 @@
-//! The steps of an unfinished apply that the cluster does not show as done, whoever has done the others.
+//! The remaining steps of an unfinished apply. A step counts as done if the cluster shows it, whoever performed it.
 
 use std::fmt;
 
@@ -21,12 +21,12 @@ pub(crate) struct RemainingStep<'a> {
     pub is_reboot: bool,
 }
 
-/// What the cluster shows of a step.
+/// Whether a step is done, as far as the cluster shows.
 #[derive(PartialEq)]
 enum StepState {
     Done,
     NotDone,
-    /// Only a later step shows that it is done.
+    /// The cluster does not show this step. It counts as done only if a later step is.
     Hidden,
 }
 
@@ -51,7 +51,8 @@ impl Intent {
         remaining
     }
 
-    /// Whether a member has had its restart, from the apply or by hand. One by hand writes no settings.
+    /// Whether a member has been restarted as planned. A manual restart counts only if the step had no settings to
+    /// write.
     pub(crate) fn is_restart_done(&self, before: &LiveMember, now: &LiveMember) -> bool {
         let writes_settings =
             self.writes_unrecorded_settings || self.with_new_settings.contains(&now.id);
@@ -131,6 +132,7 @@ impl Intent {
             ) => before.is_some(),
             _ => return StepState::Hidden,
         };
+
         if is_done { StepState::Done } else { StepState::NotDone }
     }
 
@@ -148,7 +150,7 @@ fn has_shrunk(before: &LiveMember, now: &LiveMember) -> bool {
     now.db_size.is_some() && now.db_size < before.db_size
 }
 
-/// The step with its addresses, because the reader may not have the file that it came from.
+/// Describes the step with its addresses, because the reader may not have the file that it came from.
 impl fmt::Display for RemainingStep<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let member = self.before.and_then(|old| old.name.as_ref()).unwrap_or(&self.action.member);

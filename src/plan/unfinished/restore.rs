@@ -9,7 +9,7 @@ use crate::cluster::member::{ClusterId, Name, Role};
 use crate::evidence::hosts::{DataState, History, Site};
 use crate::evidence::restored_data::UnstartedRestore;
 
-/// How far an unfinished restore has come. One that has only stopped members leaves no trace: they are just stopped.
+/// The stage of an unfinished restore. A restore that has only stopped members leaves no trace, so it has no stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RestoreStage {
     /// API servers are stopped, and all data is in place.
@@ -114,7 +114,7 @@ impl UnfinishedWork {
         }
     }
 
-    /// The `recover` that continues a restore whose cluster has not started.
+    /// Returns the hints for continuing a restore whose cluster has not started.
     fn plan_again(&self) -> Vec<Hint> {
         // A host that was not read is not known to be lost, so `recover` itself asks about it.
         let without_data = self.emptied().filter(|site| !self.has_old_data(site));
@@ -132,6 +132,7 @@ impl UnfinishedWork {
                 Hint::when("to continue from the newest disk instead").run(recover(None)),
             ];
         };
+
         let lead = Hint::when(format!("to continue, which loses {}", data.lost_writes()));
         match data.origin() {
             Some(Origin::Backup { path, .. }) => {
@@ -157,7 +158,7 @@ impl UnfinishedWork {
             .then(|| hint.say(format!("set `cluster.id` in the file to `{id}`")).edits_file())
     }
 
-    /// Applies the file, and starts the stopped members and API servers.
+    /// Builds the `apply` command that also starts the stopped members and API servers.
     fn start_command(&self) -> Command {
         let stopped =
             names_flag(Flag::Restart, self.down().filter_map(|it| it.name.clone()).collect());
@@ -183,7 +184,7 @@ impl UnfinishedWork {
         Ok(first.into_iter().chain(hints.map(Hint::next)).collect())
     }
 
-    /// The command that puts a host's old data back. Restored data gets a name under which no recovery looks.
+    /// Builds the hint that puts a host's old data back. The restored data gets a name that no recovery looks for.
     fn rename_back(&self, site: &Site) -> Option<Hint> {
         let (data, old) = (&site.facts().ok()?.data, self.old_cluster()?);
         let rename = |from: &str, to: &str| shell_words::join(["sudo", "mv", "-T", from, to]);
@@ -213,6 +214,7 @@ impl UnfinishedWork {
         self.sites.0.iter().find_map(|site| Some((site, unstarted_restore(site)?)))
     }
 
+    /// The hosts whose Kubernetes API server is stopped.
     fn parked(&self) -> impl Iterator<Item = &Site> {
         self.sites.0.iter().filter(|site| site.api_server().is_some_and(|it| it.is_stopped))
     }
@@ -251,7 +253,7 @@ impl UnfinishedWork {
         self.emptied().filter(|site| self.keeps_old_data(site))
     }
 
-    /// Whether a host has the old cluster's data under its new name.
+    /// Whether a host has the old cluster's data in a renamed directory.
     fn keeps_old_data(&self, site: &Site) -> bool {
         self.old_cluster().is_some_and(|old| has_renamed(site, old))
     }

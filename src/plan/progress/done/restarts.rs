@@ -15,10 +15,11 @@ use crate::evidence::databases::QUOTA;
 use crate::evidence::intent::{Intent, Restarted};
 use crate::plan::{Performer, Plan, Step};
 
-/// A restart older than this is repeated: by then the same command may have another purpose, such as new certificates.
+/// How long a finished restart counts as done. An older one is repeated, because by then the same command may have
+/// another purpose, such as loading new certificates.
 const VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What a run knows about its restarts.
+/// The restarts that a run has requested, and those that it has seen finish.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Restarts(Restarted);
 
@@ -37,6 +38,7 @@ impl Restarts {
         let moves = plan.steps.iter().filter(|step| matches!(step.op(), Op::MoveData { .. }));
         let is_moving =
             moves.filter_map(|step| seen.member(step.member_id?)).any(|it| !it.health.may_run());
+
         for (step, live) in restarts(plan, seen) {
             let is_proven = match (done.get(&live.id), asked.get(&live.id)) {
                 (Some(new), _) => is_moving || may_be(*new, live),
@@ -50,10 +52,11 @@ impl Restarts {
                 proven.push(step.action.clone());
             }
         }
+
         proven
     }
 
-    /// What the next run needs to know.
+    /// Returns the requested and the finished restarts, to be stored for the next run.
     pub fn done(&self) -> Restarted {
         self.0.clone()
     }
@@ -114,7 +117,7 @@ fn may_be(started_at: Option<u64>, live: &LiveMember) -> bool {
     is_same_start(started_at, live.started_at)
 }
 
-/// Name, client URLs and quota are the only settings that etcd shows.
+/// Whether the member's name, client URLs or quota still differ from the file. etcd reports no other settings.
 fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
     let Some(entry) = plan.topology.member(&step.action.member) else { return false };
     let quota = entry.host.env.get(QUOTA).and_then(|bytes| Key::number(bytes));

@@ -7,8 +7,8 @@ use crate::plan::Step;
 use crate::plan::progress::Progress;
 
 impl Progress<'_> {
-    /// The index of the first compaction or defragmentation that is not done, as of the last observation.
-    /// `is_continued`: an earlier run began this plan.
+    /// Returns the index of the first compaction or defragmentation that is not done, as of the last observation.
+    /// `is_continued` is true if an earlier run began this plan.
     pub fn unfinished_upkeep(
         &mut self,
         databases: &Databases,
@@ -24,11 +24,13 @@ impl Progress<'_> {
                 self.finished_upkeep.push(step.action.clone());
             }
         }
+
         plan.steps
             .iter()
             .position(|step| frees_space(step) && !self.finished_upkeep.contains(&step.action))
     }
 
+    /// Whether a compaction or defragmentation step is done.
     fn has_freed(&self, step: &Step, databases: &Databases, is_continued: bool) -> bool {
         let is_compaction = |step: &&Step| matches!(step.op(), Op::Compact { .. });
         let was_sent = self.done.contains(&step.action);
@@ -36,6 +38,7 @@ impl Progress<'_> {
         if is_compaction(&step) {
             return was_sent;
         }
+
         let members =
             step.member_id.and_then(|id| self.plan.base.member(id).zip(self.seen.member(id)));
         let Some((then, now)) = members else { return false };
@@ -47,6 +50,7 @@ impl Progress<'_> {
             }
             None => has_shrunk || is_continued,
         };
+
         now.health == Health::Healthy
             && (was_sent || (is_without_history && databases.has_nothing_to_free(now)))
     }

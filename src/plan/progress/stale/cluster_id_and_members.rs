@@ -16,6 +16,7 @@ pub(crate) fn position_from(
     if is_expected && let Some(position) = plan.position(cluster) {
         return Ok(position);
     }
+
     if plan.is_recovery() && plan.stages.iter().all(|stage| stage.id != cluster.id) {
         let mut members = cluster.members.keys();
         let is_back = members.find(|name| plan.confirm_lost.contains(*name));
@@ -25,6 +26,7 @@ pub(crate) fn position_from(
             another_recovery(format!("its id is {}", cluster.id)).details(is_back.map(detail))
         );
     }
+
     Err(Finding::refusal(code::STALE_PLAN, "the member list does not match this plan")
         .details(differences(plan.stages.get(done).unwrap_or(cluster), cluster))
         .help("plan again"))
@@ -37,6 +39,7 @@ fn differences(planned: &ClusterModel, now: &ClusterModel) -> Vec<String> {
             now.id, planned.id
         )];
     }
+
     let mut lines = Vec::new();
     for (name, before) in &planned.members {
         match now.members.get(name) {
@@ -44,6 +47,7 @@ fn differences(planned: &ClusterModel, now: &ClusterModel) -> Vec<String> {
             None => lines.push(format!("{name} was removed")),
         }
     }
+
     let added = now.members.iter().filter(|(name, _)| !planned.members.contains_key(*name));
     lines.extend(added.map(|(_, new)| format!("a {} at `{}` was added", new.role, new.peer_urls)));
     lines

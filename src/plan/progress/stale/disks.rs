@@ -19,12 +19,14 @@ pub(crate) fn check_disks(
     if old == new && was_made_without_disks(plan) {
         return Ok(());
     }
+
     // Data that an earlier recovery has renamed and kept says nothing about these clusters.
     for disk in disks.values_mut() {
         disk.take_if(|disk| disk.state == DiskState::PutAside && disk.cluster.is_other_than(old));
     }
     let survey = Survey { disks, ..Survey::default() };
     let disks = || survey.disks.iter().filter_map(|(name, disk)| Some((name, disk.as_ref()?)));
+
     // An earlier run has restored the new cluster already.
     let is_new = |disk: &Disk| {
         disk.cluster == new
@@ -34,11 +36,13 @@ pub(crate) fn check_disks(
     if old != new && disks().any(|(_, disk)| is_new(disk)) {
         return check_restored_cluster(plan, &survey, is_new);
     }
+
     let is_third =
         |disk: &Disk| disk.state != DiskState::PutAside && disk.cluster.is_other_than(old);
     if let Some((name, disk)) = disks().find(|(_, disk)| old != new && is_third(disk)) {
         return Err(another_recovery(format!("`{name}` has data of cluster {}", disk.cluster)));
     }
+
     let is_stopped =
         |name: &Name| plan.steps_of(name).any(|step| matches!(step.op(), Op::Stop { .. }));
     let had_none = |name: &Name| {
@@ -46,6 +50,7 @@ pub(crate) fn check_disks(
         before.is_some_and(|member| !member.health.may_run() && member.health != Health::Stopped)
             && !is_stopped(name)
     };
+
     // When restoring a backup, the plan has already warned of lost writes: there is no disk to compare with.
     let reads_backup =
         plan.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, .. }));
@@ -57,6 +62,7 @@ pub(crate) fn check_disks(
         let message = format!("`{name}` no longer has the data that this plan recovers from");
         return Err(plan_again(&message));
     }
+
     let farthest = if first.is_some() { begin.map(|(_, disk)| disk.log.end()).max() } else { None };
     let has_part = |name: &Name| plan.steps_of(name).next().is_some();
     let is_stale = |(name, disk): &(&Name, &Disk)| {
@@ -64,21 +70,22 @@ pub(crate) fn check_disks(
         let is_whole = disk.flaw.is_none() && survey.is_complete(&disk.log);
         (disk.state != DiskState::PutAside && had_none(name)) || (is_later && is_whole)
     };
+
     let Some((name, _)) = disks().find(is_stale) else { return Ok(()) };
     let message = format!("`{name}` has data that this plan does not take into account");
     Err(plan_again(&message))
 }
 
-/// `recover` begins with a member that it has seen stopped. Any other plan is an ordinary change, which has no disks
-/// to compare. The checks of the hosts judge its data.
+/// Whether the plan is an ordinary change, which has no disks to compare: the host checks cover its data. A plan from
+/// `recover`, in contrast, first starts a member that was seen stopped.
 fn was_made_without_disks(plan: &Document) -> bool {
     let starts = plan.steps.iter().filter(|step| step.op().starts());
     let mut members = starts.filter_map(|step| plan.base.member(step.member_id?));
     members.next().is_some_and(|first| first.health != Health::Stopped)
 }
 
-/// The plan may continue the cluster that it has restored, but must not begin it again: a second restore would get
-/// the same ids, and serve beside the first.
+/// Checks that a plan can continue with the cluster that it has already restored. It must not restore again: the second
+/// cluster would get the same ids, and serve alongside the first.
 fn check_restored_cluster(
     plan: &Document,
     survey: &Survey,
@@ -92,6 +99,7 @@ fn check_restored_cluster(
             "`{name}` no longer has the data of the restored cluster, but other members do"
         )));
     }
+
     // With a second voter, the start of the first member no longer brings a quorum.
     let has_grown = |disk: &Disk| {
         is_new(disk)

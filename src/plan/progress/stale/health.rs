@@ -10,7 +10,7 @@ use crate::plan::diff::ChangeKind;
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, Topology};
 
-/// Refuses a step during which the cluster could lose fewer voters than the plan has shown.
+/// Blocks a step that takes a member down, if the cluster would tolerate fewer failures than the plan showed.
 pub(crate) fn check_margin(
     step: &Step,
     action: &Action,
@@ -31,7 +31,8 @@ pub(crate) fn check_margin(
     Ok(())
 }
 
-/// An action that has taken its member down is not sent again. `then` is the member when the action was last sent.
+/// Fails if a member may have gone down since an action was last sent, so that the action is not sent again. `then` is
+/// the member at that time.
 pub(crate) fn check_survived(
     action: &Action,
     then: &LiveMember,
@@ -41,13 +42,14 @@ pub(crate) fn check_survived(
     if then.id != now.id || (is_dated && is_same_process(then, now)) {
         return Ok(());
     }
+
     let went = if is_dated { "went" } else { "may have gone" };
     Err(Finding::error("E0437", format!("{now} {went} down while `apply` was {}", action.doing()))
         .detail("the member is running again, and etcdplan does not repeat the request; the member's log shows the cause, such as a full disk or a memory limit"))
 }
 
-/// A new cluster may start only while the lost members are still gone, or two clusters would serve. `done` is the
-/// number of steps that are done.
+/// Refuses to continue a recovery if a voter of the lost cluster has come back, because two clusters could then serve.
+/// `done` is the number of steps that are done.
 pub(crate) fn check_lost_members(
     plan: &Plan,
     done: usize,
@@ -61,6 +63,7 @@ pub(crate) fn check_lost_members(
         })
     };
     let Some((name, voter)) = cluster.voters().find(is_better) else { return Ok(()) };
+
     let message = format!("there may be a quorum: `{name}` is {}", voter.health);
     let lost = plan.base.cluster_id;
     Err(Finding::refusal(code::MAY_HAVE_QUORUM, message)
@@ -70,8 +73,8 @@ pub(crate) fn check_lost_members(
         )))
 }
 
-/// A dead member that is to start with new settings may come back with its old ones. Starting it would
-/// then do nothing.
+/// Refuses the plan if a dead member that was to start with new settings has come back with its old ones. Starting it
+/// would do nothing.
 pub(crate) fn check_starts(plan: &Plan, seen: &Observation) -> Result<(), Finding> {
     for change in &plan.changes {
         let live = change.member_id.and_then(|id| seen.member(id));

@@ -26,6 +26,7 @@ impl Progress<'_> {
         let Some(stale) = self.seen.apply_since(&plan.base, &plan.plan_id).or(finished) else {
             return Ok(cluster);
         };
+
         let was_applied = own.is_some() || (last.is_none() && self.finished_at.is_some());
         let is_assumed = |step: &&Step| {
             // A destroyed cluster keeps no record. A member that answers again does not count as stopped anyway.
@@ -39,6 +40,7 @@ impl Progress<'_> {
             if leaves_no_trace { was_applied } else { !self.shows(&step.action) }
         };
         self.done = plan.steps.iter().filter(is_assumed).map(|step| step.action.clone()).collect();
+
         // The restarts that this run has requested say nothing about the processes that the other apply has left
         // running.
         let cluster = Self { restarts: Restarts::default(), ..self.clone() }.cluster();
@@ -68,6 +70,7 @@ impl Observation {
         if self.raft_index < Some(last.raft_index) {
             return None;
         }
+
         // A cluster without a leader may have reported too low an index.
         let index = planned.leader.and(planned.raft_index);
         let index = index.or(planned.last_apply.as_ref().map(|known| known.raft_index))?;

@@ -10,7 +10,8 @@ use crate::plan::host_settings::{CLUSTER_STATE, StartSettings};
 use crate::plan::job::Job;
 use crate::plan::purpose::Purpose;
 
-/// The approved changes that the host does not have yet. `Err`: the host has changed since they were approved.
+/// Returns the approved changes that the host does not have yet. Fails if the host's settings have changed in any other
+/// way since the approval.
 pub(crate) fn still_to_write(
     job: &Job,
     facts: &HostFacts,
@@ -24,6 +25,7 @@ pub(crate) fn still_to_write(
         if key.is_same(now, change.to.as_deref()) {
             continue;
         }
+
         // A bootstrap uses this value temporarily for the first start, until the member has data.
         let is_passing = job.begins_a_cluster() && *key == CLUSTER_STATE && now == Some("new");
         if !is_passing && !key.is_same(now, change.from.as_deref()) {
@@ -35,10 +37,12 @@ pub(crate) fn still_to_write(
                 place.file, change.place.file
             ));
         }
+
         let (value, file) = (change.to.clone().unwrap_or_default(), place.file.clone());
         after.settings.insert(key.clone(), Setting { value, file, place: place.clone() });
         left.push(change.clone());
     }
+
     let after = HostFacts { stored: Some(after), ..facts.clone() };
     for SettingChange { key, from, .. } in StartSettings::new(job, &after, None).changes(&after) {
         surprises.push(format!(
@@ -46,21 +50,25 @@ pub(crate) fn still_to_write(
             from.unwrap_or_default()
         ));
     }
+
     if surprises.is_empty() {
         return Ok(left);
     }
+
     let (member, host) = (&job.member, &job.place().host);
     let message =
         format!("the settings of {member} on `{host}` have changed since the plan was made");
     Err(Finding::refusal(code::STALE_PLAN, message).details(surprises).help("plan again"))
 }
 
-/// A quota that somebody else has raised since the plan was made is not lowered without a word. In an outage, a larger one
-/// may only have come back with its member.
+/// Refuses a plan that would lower a quota that someone else has raised since the plan was made.
+///
+/// Recoveries are exempt: in an outage, a larger quota may appear only because its member has come back.
 pub(crate) fn check_quotas(plan: &Document, now: &Observation) -> Result<(), Finding> {
     if plan.purpose() == Purpose::Recovery {
         return Ok(());
     }
+
     let is_given = |quota| {
         let mut given = plan.steps.iter().filter_map(|step| plan.given_quota(step));
         given.any(|value| quota_setting(Some(&value)) == Some(quota))
@@ -70,6 +78,7 @@ pub(crate) fn check_quotas(plan: &Document, now: &Observation) -> Result<(), Fin
         (has > then && plan.changed_quota(step, now)?.is_cut() && !is_given(has))
             .then(|| format!("it is {has}, and was {then} when the plan was made"))
     });
+
     let message = "this plan would lower a quota that was raised since";
     raised.map_or(Ok(()), |it| {
         Err(Finding::refusal(code::STALE_PLAN, message).detail(it).help("plan again"))
