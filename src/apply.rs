@@ -39,7 +39,7 @@ pub use crate::compat::running::{Run, World, apply};
 /// and a membership call times out after 5 s, so the call ends before another apply can start.
 const MAX_AGE: Duration = Duration::from_secs(5);
 
-/// What is known at one moment.
+/// One observation of the cluster, with its age and the number of interrupts so far.
 #[derive(Clone, Debug)]
 pub struct Look {
     /// When the observation began or the last confirmed lock renewal was sent, whichever is earlier.
@@ -101,7 +101,7 @@ pub enum Event<'a> {
 /// What a run does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Do this.
+    /// Perform this action.
     Act(Action),
     /// Observe again after a pause: these findings may clear.
     Wait(Duration, Vec<Finding>),

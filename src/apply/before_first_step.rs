@@ -24,37 +24,39 @@ use crate::plan::purpose::Purpose;
 
 /// Tells the operator what the checks find, as they find it.
 pub trait Notices: Send {
-    /// A line about what is being done.
+    /// Shows a line of progress.
     fn say(&mut self, line: Text);
 
-    /// Warnings that the plan does not have.
+    /// Shows warnings that are not already in the plan.
     fn warn(&mut self, warnings: &[Finding]);
 }
 
 /// Where a plan comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlanAge {
-    /// This command has made it, and has checked its hosts for that.
+    /// This command made the plan, and checked the hosts while planning.
     Fresh,
-    /// It was saved, so its evidence may be outdated.
+    /// The plan was saved earlier, so its evidence may be outdated.
     Saved,
 }
 
-/// What the hosts have shown just before a recovery.
+/// The state of the members and their disks, read from the hosts just before a recovery.
 #[derive(Clone, Debug, Default)]
 pub struct DisksAtStart {
-    /// These members are not serving, so the run expects no answer from them.
+    /// The members that are not serving, from which the run expects no answer.
     pub down: BTreeSet<Name>,
-    /// Those of them that keep crashing, and may be up for a moment before their start.
+    /// The `down` members that keep crashing, and may be up for a moment before their start.
     pub crashing: BTreeSet<Name>,
-    /// The end of the longest log. A record with a higher index was written after the outage.
+    /// The last index of the longest raft log. A record with a higher index was written after the outage.
     pub last_index: Option<u64>,
-    /// The data that comes back is known to have no alarm, so one that shows later is new.
+    /// Whether the recovered data is known to have no alarm, so that any later alarm is new.
     pub has_no_alarm: bool,
 }
 
-/// The client for a plan's run. The survivors of a lost or destroyed cluster may be unable to list its members, so that
-/// client gets them from the plan. It also asks the members that the file omits: they may have come back.
+/// Returns the etcd client for a plan's run.
+///
+/// To recover or destroy a cluster, the client takes the member list from the plan, because the survivors may be unable
+/// to provide it. It also asks the members that the file omits: they may have come back.
 pub fn client_for<E: Etcd>(plan: &Document, cluster: E) -> Result<E, Finding> {
     if plan.is_recovery() || plan.purpose() == Purpose::Destroy {
         let listed = client_urls_to_ask(&plan.base, &plan.topology).into_iter().collect();
@@ -77,6 +79,7 @@ pub async fn check_before_first_step(
     notices.warn(&by_todays_rules);
     check_is_alone(plan, cluster).await?;
     check_rights(plan, cluster).await?;
+
     let checked = match age {
         PlanAge::Fresh => Ok(Vec::new()),
         PlanAge::Saved => check_hosts(plan, cluster, hosts).await,
@@ -89,18 +92,20 @@ pub async fn check_before_first_step(
     if age == PlanAge::Saved {
         warnings.extend(judge_starts(plan, cluster, hosts).await?);
     }
+
     warnings
         .retain(|warning| !plan.findings.contains(warning) && !by_todays_rules.contains(warning));
     if plan.goal().has_backup {
         let reports = cluster.v2_keys(&plan.base).await;
         warnings.extend(v2::warning("the backup", &reports, Some(&plan.topology)));
     }
+
     notices.warn(&warnings);
     Ok(())
 }
 
-/// For a recovery that is confirmed: checks the disks once more, and uploads what the restore needs. That time counts
-/// towards the timeout in `options`.
+/// Checks the disks once more after a recovery is confirmed, and uploads the files for the restore. The time spent is
+/// subtracted from the timeout in `options`.
 pub async fn prepare_recovery(
     plan: &Document,
     options: &mut RunOptions,
@@ -111,6 +116,7 @@ pub async fn prepare_recovery(
     if !plan.is_recovery() {
         return Ok(DisksAtStart::default());
     }
+
     let deadline = Deadline::after(options.timeout, cluster);
     let disks = tokio::select! {
         biased;
@@ -129,6 +135,7 @@ async fn check_disks_and_upload(
 ) -> Result<DisksAtStart, Vec<Finding>> {
     let remains = hosts.inspect_disks(&plan.topology).await;
     hosts.drain_notices().into_iter().for_each(|line| notices.say(line));
+
     let what = "whether the data has changed since this plan was made";
     let lost: Vec<_> = plan
         .confirm_lost
@@ -156,10 +163,12 @@ async fn check_disks_and_upload(
         && found().all(|it| it.database.db_size.is_some() && !it.database.has_alarm);
     let down = remains.down().chain(crashing.iter().cloned()).collect();
     let disks = DisksAtStart { down, crashing, last_index, has_no_alarm };
+
     let mut seen = Recording::from(plan.base.clone());
     add_disks(&mut seen.evidence.remains, remains);
     seen.evidence.quotas_on_hosts = hosts.next_quotas();
     notices.warn(&permit(plan.judge_remaining_steps(&seen))?);
+
     // Where disks cannot be read, only the restored cluster shows that the backup is no longer needed.
     if let Err(lacking) = hosts.prepare_restore(plan, &mut |line| notices.say(line)).await
         && !cluster.look().await.is_ok_and(|live| Some(live.cluster_id) == plan.new_cluster())
@@ -183,6 +192,7 @@ async fn check_hosts(
         Purpose::Bootstrap => true,
         Purpose::Recovery | Purpose::RollBack | Purpose::Destroy => false,
     };
+
     // If the cluster does not answer, the run reports that.
     let now = if may_be_begun { look_past_silence(cluster).await.ok() } else { None };
     let mut left = now.as_ref().map_or_else(|| plan.clone(), |now| plan.rest(now));
@@ -192,6 +202,7 @@ async fn check_hosts(
         let earlier = last_apply::reboots(cluster, &now).await.unwrap_or_default();
         left = left.without_begun_reboots(&earlier);
     }
+
     let checked = hosts.check(&left).await;
     // Nobody should repair a host for a plan that a later apply has outdated.
     if checked.is_err()
@@ -224,6 +235,7 @@ async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Findin
     let running = plan.base.members.iter().filter_map(|member| member.version);
     let started = plan.steps.iter().filter_map(|step| step.op().started_version(None));
     let guards_leader = running.chain(started).any(only_root_moves_leader);
+
     let needs_root = |step: &&Step| {
         let op = step.op();
         let changes_members =
@@ -237,11 +249,13 @@ async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Findin
                     | Op::CancelDowngrade
             )
     };
+
     // The steps of the other plans need the rights of a cluster that does not exist yet.
     let has_cluster = matches!(plan.purpose(), Purpose::Change | Purpose::Upkeep);
     if !has_cluster || !plan.steps.iter().any(|step| needs_root(&step)) {
         return Ok(());
     }
+
     let Some(denial) = cluster.denies_root().await else { return Ok(()) };
     let left = cluster.look().await.map_or_else(|_| plan.clone(), |now| plan.rest(&now));
     let Some(Step { action, .. }) = left.steps.iter().find(needs_root) else { return Ok(()) };
@@ -253,7 +267,7 @@ async fn check_rights(plan: &Document, cluster: &impl Etcd) -> Result<(), Findin
     .help("log in as a user with the `root` role"))
 }
 
-/// Earlier releases let any user move leadership.
+/// Whether this etcd version requires the `root` role to move leadership. Earlier releases allow any user.
 fn only_root_moves_leader(version: Version) -> bool {
     version >= Version::new(3, 5, 28) || (version.minor == 4 && version.patch >= 42)
 }
@@ -267,6 +281,7 @@ async fn judge_starts(
 ) -> Result<Vec<Finding>, Vec<Finding>> {
     let mut evidence = Evidence { quotas_on_hosts: hosts.next_quotas(), ..Evidence::default() };
     let is_needed = plan.purpose() == Purpose::Change && plan.has_step(Op::starts);
+
     // If the cluster does not answer, or the plan is stale, the run reports that.
     if is_needed
         && let Ok(live) = cluster.look().await

@@ -23,9 +23,9 @@ use crate::plan::job::Job;
 /// The process in which a member has served.
 #[derive(Debug)]
 pub(crate) struct ServingProcess {
-    /// The job that starts the member, by which the driver finds its host and data.
+    /// The job that starts the member. The driver uses it to find the member's host and data.
     pub(super) job: Job,
-    /// Absent if the driver cannot see the process.
+    /// The PIDs, or `None` if the driver cannot see the process.
     ids: Option<ProcessIds>,
     started_at: Option<u64>,
     counters: ProcessCounters,
@@ -35,12 +35,12 @@ pub(crate) struct ServingProcess {
     has_unexplained_start: bool,
 }
 
-/// What one observation shows about that process.
+/// Whether a member still has the same process, according to one observation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ProcessStatus {
-    /// Nothing suggests that it has ended.
+    /// Nothing suggests that the process has ended.
     Unchanged,
-    /// It may have ended.
+    /// The process may have ended.
     InDoubt,
     Crashed(Crash),
 }
@@ -100,7 +100,7 @@ impl ServingProcess {
         ProcessStatus::Unchanged
     }
 
-    /// A warning if a crash of this process could have gone unnoticed.
+    /// Returns a warning if a crash of this process could have gone unnoticed.
     pub(super) fn unchecked(&self) -> Option<Finding> {
         let reason = if self.has_unexplained_start {
             "its start time changed, but that may be a clock step: its counters were not reset, and its PID is unknown"
@@ -117,7 +117,7 @@ impl ServingProcess {
         Finding::warning("W0514", message).detail(reason)
     }
 
-    /// The error for a crash, with the cause that the member's host shows.
+    /// Builds the error for a crash, with the cause found on the member's host.
     pub(super) async fn explain(
         &self,
         crash: Crash,
@@ -143,7 +143,7 @@ impl ServingProcess {
         with_remedies(finding, member, plan, live)
     }
 
-    /// Compares the PIDs. `None`: the host does not show them.
+    /// Compares the PIDs on the host with the known ones. Returns `None` if either set is unavailable.
     async fn check_ids(&self, backend: &impl Backend) -> Option<ProcessStatus> {
         let known = self.ids.as_ref()?;
         let current = backend.hosts().process_ids(&self.job).await?;
@@ -171,6 +171,7 @@ pub(super) async fn check_at_end(
         let message = "the cluster stopped answering after the last step";
         Finding::error(code::UNSTABLE, message).with_causes(why)
     })?;
+
     // The lock is released by now, so another apply may be restarting members.
     let is_other_apply =
         live.last_apply.as_ref().is_some_and(|last| last.plan_id.as_str() != plan.plan_id);
@@ -202,8 +203,8 @@ pub(super) fn with_remedies(
     plan: &Document,
     live: &Observation,
 ) -> Finding {
-    // No restart can be planned during an election, and with fewer than three voters it needs more flags. That of a
-    // running member would come after all joins.
+    // A restart cannot be planned during an election, and needs more flags with fewer than three voters. The restart of
+    // a running member would come after all joins.
     let is_down = live.members.iter().any(|it| plan.name(it) == *member && !it.health.may_run());
     if live.leader.is_none()
         || live.voters().count() < 3

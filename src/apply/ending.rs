@@ -26,29 +26,30 @@ use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::report::status;
 
-/// The end of an apply that has had a run.
+/// The result of an apply that ran its plan.
 #[derive(Debug)]
 pub struct Ending {
     /// The cluster if every step is done, or else why the run has stopped.
     pub result: Result<Outcome, Vec<Finding>>,
     /// Whether anything may have been changed.
     pub has_acted: bool,
-    /// What the run has left behind.
+    /// The state in which the run left the members, with warnings about it.
     pub aftermath: Aftermath,
 }
 
 /// The cluster after an apply.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// Absent if nobody answered.
+    /// The number of voters and of healthy ones, or `None` if the cluster was not observed.
     pub standing: Option<Standing>,
-    /// `verified: 3 of 3 members agree at revision 183204`, or why not.
+    /// The result of comparing the data, such as `verified: 3 of 3 members agree at revision 183204`, or why it was not
+    /// compared.
     pub verdict: Option<String>,
     /// The alarms that block writes.
     pub alarms: Vec<Disturbance>,
     /// Why the goal is not reached, although every step is done.
     pub shortfall: Option<Shortfall>,
-    /// What qualifies the result.
+    /// The problems that the final checks found.
     pub findings: Vec<Finding>,
 }
 
@@ -57,13 +58,14 @@ pub struct Outcome {
 pub enum Shortfall {
     /// The members hold different data, and the plan did not know that.
     DifferentData,
-    /// An alarm blocks writes that the run has not found, or that it has disarmed.
+    /// An alarm blocks writes. It was raised during the run, or came back after the run disarmed it.
     NewAlarm,
     /// A member runs another minor version than the file's.
     OtherVersion,
-    /// A member has got other client URLs than the file's since the plan was made.
+    /// A member's client URLs changed since the plan was made, and differ from the file's.
     OtherClientUrls,
-    /// The cluster has no leader, does not answer, or still disagrees on its members. Or the plan had nothing to do but a hook, and the cluster is not healthy.
+    /// The cluster has no leader, does not answer, or still disagrees on its members. For a plan that only runs a hook,
+    /// any health problem counts.
     Unhealthy,
 }
 
@@ -83,6 +85,7 @@ impl Ending {
         {
             say(format!("The backup stays in the data directory: {}", why.message.as_str()).into());
         }
+
         let result = match result {
             Ok(()) if plan.purpose() == Purpose::Destroy => Ok(Outcome::default()),
             Ok(()) => {
@@ -90,9 +93,11 @@ impl Ending {
                 let mut outcome =
                     Outcome::examine(plan, &**backend.etcd(), verifies, interrupts).await;
                 outcome.check_alarms(plan, &found);
+
                 // Comparing the data can take minutes, so this comes after it.
                 let survived =
                     Box::pin(check_at_end(&mut processes, plan, backend, &mut aftermath)).await;
+
                 let is_incomplete = matches!(
                     outcome.shortfall,
                     Some(
@@ -110,6 +115,7 @@ impl Ending {
                     )
                     .into());
                 }
+
                 match survived {
                     Ok(()) => Ok(outcome),
                     Err(crash) => Err([vec![crash], outcome.findings].concat()),
@@ -117,6 +123,7 @@ impl Ending {
             }
             Err(findings) => Err(findings),
         };
+
         aftermath.warnings.extend(processes.values().filter_map(ServingProcess::unchecked));
         Self { result, has_acted, aftermath }
     }
@@ -158,29 +165,35 @@ impl Outcome {
                 return outcome;
             }
         };
+
         outcome.standing = Some(live.standing());
         outcome.shortfall.take_if(|_| is_healthy(plan, &live));
         if live.leader.is_none() {
             outcome.shortfall = Some(Shortfall::Unhealthy);
         }
+
         outcome.check_starts(plan, &live);
         outcome.check_versions(plan, &live);
         outcome.check_client_urls(plan, &live);
         outcome.check_lists(plan, &live);
+
         let alarms = [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent];
         outcome
             .alarms
             .extend(alarms.into_iter().filter(|alarm| live.disturbances.contains_key(alarm)));
         let alarms = outcome.alarms.iter().filter_map(|alarm| live.disturbance(*alarm));
         outcome.findings.extend(alarms.map(Finding::into_warning).chain(nearly_full(&live)));
+
         let disarms = |step: &Step| step.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
         let frees = |step: &Step| matches!(step.op(), Op::Defragment { .. });
         if plan.steps.iter().any(disarms) && plan.steps.iter().any(frees) {
             outcome.findings.extend(may_be_full(&plan.base, &live));
         }
+
         if !verifies {
             return outcome;
         }
+
         tokio::select! {
             biased;
             Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {
@@ -197,7 +210,7 @@ impl Outcome {
         outcome
     }
 
-    /// A member may have died since its start was seen to succeed.
+    /// Warns about each member that this plan started and that has died since.
     fn check_starts(&mut self, plan: &Document, live: &Observation) {
         for member in live.members.iter().filter(|member| !member.health.may_run()) {
             if plan.steps_of(&plan.name(member)).any(|step| step.op().starts()) {
@@ -208,6 +221,7 @@ impl Outcome {
         }
     }
 
+    /// Records a shortfall if an active alarm was not `found` before the run, or if the plan disarmed it.
     fn check_alarms(&mut self, plan: &Document, found: &BTreeSet<Disturbance>) {
         let is_new = |active: &Disturbance| {
             let disarms =
@@ -219,7 +233,8 @@ impl Outcome {
         }
     }
 
-    /// Going back from 3.6 does not repair the member list of a member that has written a raft snapshot with that version.
+    /// Records a shortfall if the members still disagree on the member list. A rollback from 3.6 does not repair the
+    /// list of a member that wrote a raft snapshot with that version.
     fn check_lists(&mut self, plan: &Document, live: &Observation) {
         if plan.base.disturbances.contains_key(&Disturbance::ListsDiffer)
             && let Some(lasting) = live.disturbance(Disturbance::ListsDiffer)
@@ -229,11 +244,14 @@ impl Outcome {
         }
     }
 
-    /// A start in an outage leaves no record that would make this plan stale.
+    /// Records a shortfall if a kept member's client URLs changed since planning, and differ from the file's.
+    ///
+    /// A start during an outage can cause this, and leaves no record that would make the plan stale.
     fn check_client_urls(&mut self, plan: &Document, live: &Observation) {
         if plan.purpose() != Purpose::Change {
             return;
         }
+
         for change in plan.changes.iter().filter(|change| change.kind == ChangeKind::Keep) {
             if let Some(then) = plan.live(change)
                 && let Some(now) = live.member(then.id)
@@ -248,12 +266,16 @@ impl Outcome {
         }
     }
 
-    /// A `start` runs whatever its host has installed, and a supervisor may have started a member since the plan was made.
+    /// Warns about members that do not run the file's version, and records a shortfall if the minor version differs.
+    ///
+    /// A `start` runs whatever its host has installed, and a supervisor may have started a member since the plan was
+    /// made.
     fn check_versions(&mut self, plan: &Document, live: &Observation) {
         let Some(wanted) = plan.topology.cluster.version else { return };
         if !matches!(plan.purpose(), Purpose::Change | Purpose::Bootstrap) {
             return;
         }
+
         for member in &live.members {
             let Some(runs) = member.version.filter(|runs| *runs != wanted) else { continue };
             let message = format!("{member} runs etcd {runs}, and the file has {wanted}");
@@ -268,12 +290,14 @@ impl Outcome {
     }
 }
 
-/// A plan without steps counts as a success only if the cluster is healthy.
+/// Whether the cluster's status has no findings, and the plan knows of no diverged data. A plan without steps succeeds
+/// only then.
 pub(super) fn is_healthy(plan: &Document, live: &Observation) -> bool {
     status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
 }
 
-/// Every step is done, but a rollout must not take the change for complete.
+/// Marks the change as unfinished in the cluster although every step is done, so that a rollout does not treat it as
+/// complete.
 async fn record_shortfall(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(), Finding> {
     let lock = match cluster.try_lock().await? {
         LockAttempt::Taken(lock) => lock,
@@ -285,7 +309,7 @@ async fn record_shortfall(plan: &Document, cluster: &Arc<impl Etcd>) -> Result<(
 }
 
 impl Document {
-    /// Whether the command that continues after this many steps still needs its `--replace`. Once the old member is
+    /// Whether the command that continues after `done` steps still needs its `--replace`. Once the old member is
     /// removed, the flag would mean the new one, unless an intent was recorded.
     pub fn still_needs_replace(&self, done: usize) -> bool {
         // Until a corrupt member's alarm is disarmed, the flag identifies where that member was.

@@ -31,12 +31,14 @@ pub async fn check_is_expected(
     if !plan.applyable || does_nothing || scope.id() == expected || was_saved_so {
         return Ok(());
     }
+
     // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
     let unfinished = unfinished_apply(cluster).await?;
     let is_expected = |begun: &Scope| begun.id() == expected;
     if unfinished.iter().flat_map(|intent| intent.continued_by(&scope)).any(is_expected) {
         return Ok(());
     }
+
     let message = if unfinished.iter().flat_map(|intent| &intent.scopes).any(is_expected) {
         "the expected change was started, but this plan is not just the rest of it"
     } else {
@@ -56,6 +58,7 @@ pub async fn check_is_expected(
     )))
 }
 
+/// Reads the intent of an unfinished apply. Returns `None` if there is none, or the cluster cannot be observed.
 pub(crate) async fn unfinished_apply(cluster: &impl Etcd) -> Result<Option<Intent>, Finding> {
     let Ok(live) = cluster.look().await else { return Ok(None) };
     last_apply::intent(cluster, &live).await

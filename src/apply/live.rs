@@ -1,4 +1,4 @@
-//! What a run on real servers and hosts is given. `session/` makes every decision, and `backend/live/` acts.
+//! The backend for a run on real servers and hosts. `session/` makes every decision, and `backend/live/` acts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

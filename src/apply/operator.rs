@@ -7,10 +7,10 @@ use crate::machines::CopyProgress;
 
 /// The user interface of a run.
 pub trait Operator {
-    /// Shows what happens.
+    /// Shows an event of the run.
     fn show(&mut self, event: Event<'_>);
 
-    /// Shows how far a copy of a member's data is, up to ten times a second.
+    /// Shows the progress of copying a member's data. Called up to ten times a second.
     fn show_copy(&mut self, _progress: &CopyProgress) {}
 
     /// Shows how many log entries have been appended to cause a raft snapshot.

@@ -34,8 +34,8 @@ pub(crate) use failed_member::FailedMember;
 pub(crate) use how_long_to_wait::out_of_time;
 use recoverable_failures::Failure;
 
-/// Longer than an election takes. During one, a healthy member may look dead, leadership may move back, and
-/// raft may drop a change that etcd has accepted.
+/// A time that is longer than a usual election. During an election, a healthy member may look dead, leadership may move
+/// back, and raft may drop a change that etcd has accepted.
 pub(super) const USUAL_ELECTION: Duration = Duration::from_secs(3);
 
 /// The interval between the two observations that must both find a learner in sync.
@@ -46,7 +46,7 @@ const TWO_LOOKS: Duration = Duration::from_millis(100);
 pub struct Observed {
     /// The model of the cluster, and how old it is.
     pub look: Look,
-    /// What etcd showed, with the evidence that the next step is judged by.
+    /// The observation from etcd, with the evidence for judging the next step.
     pub seen: Recording,
     /// The index of the first compaction or defragmentation that is not done, which the model cannot show.
     pub unfinished_upkeep: Option<usize>,
@@ -63,7 +63,7 @@ pub struct Observed {
 /// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
-    /// The plan is owned only in the released `Run`, which is made from a `Plan`.
+    /// The plan being run. It is owned only in the public `Run`, which is made from a `Plan`.
     plan: Cow<'p, Document>,
     options: RunOptions,
     /// The index of the current step.
@@ -73,7 +73,7 @@ pub struct Run<'p> {
     failed: BTreeMap<usize, Failure>,
     /// How long the whole run has taken, up to its time limit; 0 if it has none.
     taken: Duration,
-    /// Once this is set, no further step is performed.
+    /// The removal of a learner that failed to join. Once this is set, no further step is performed.
     failed_join: Option<FailedJoin>,
 }
 
@@ -90,7 +90,7 @@ struct Turn {
     lasted: Duration,
 }
 
-/// Something that counts only once it has lasted for a while.
+/// A state of the current step that the run reacts to only after it has lasted for a while.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Condition {
     /// The learner could be promoted.
@@ -110,7 +110,7 @@ impl From<&Finding> for Condition {
     }
 }
 
-/// Where a run stands if nothing blocks it.
+/// The next action or the end of a run that nothing blocks.
 enum Decision {
     Perform(Action),
     AllDone,
@@ -119,7 +119,7 @@ enum Decision {
 }
 
 impl<'p> Run<'p> {
-    /// A run that has not observed the cluster yet.
+    /// Creates a run that has not observed the cluster yet.
     pub fn new(plan: Cow<'p, Document>, options: RunOptions) -> Self {
         let (turn, failed, taken) = Default::default();
         Self { plan, options, step: None, turn, failed, taken, failed_join: None }
@@ -138,17 +138,20 @@ impl<'p> Run<'p> {
         {
             self.turn.answer = Some(Err(why.clone()));
         }
+
         if let Some(next) = self.remove_learner(look, elapsed) {
             return next;
         }
         if let Some(next) = self.stop_for_failed_member(observed) {
             return next;
         }
+
         if !observed.waits_for_lock {
             self.turn.waited = (self.turn.waited + elapsed).min(self.options.step_timeout);
         }
         self.pass(elapsed);
-        // Nothing that the run waits for will come, even if no member answers.
+
+        // A failed start replaces the awaited findings, even if no member answers: they will never clear.
         let decision = self
             .decide(observed)
             .map_err(|awaited| observed.failed_start.clone().map_or(awaited, Vec::from));
@@ -190,7 +193,8 @@ impl<'p> Run<'p> {
         self.pass(took);
     }
 
-    /// Each clock stops at its limit, so that the model check can visit every state of a run.
+    /// Adds `time` to the clocks of the current condition and of the whole run. Each clock stops at its limit, so that
+    /// the model check can visit every state of a run.
     fn pass(&mut self, time: Duration) {
         self.turn.lasted = (self.turn.lasted + time).min(USUAL_ELECTION);
         self.pass_between_steps(time);
@@ -201,7 +205,7 @@ impl<'p> Run<'p> {
         self.taken = (self.taken + time).min(self.options.timeout.unwrap_or_default());
     }
 
-    /// `Err` has the findings that block the next action.
+    /// Finds the next action and checks that it is safe. `Err` has the findings that block it.
     fn decide(&mut self, observed: &Observed) -> Result<Decision, Vec<Finding>> {
         let seen = observed
             .look
@@ -209,11 +213,14 @@ impl<'p> Run<'p> {
             .as_ref()
             .map_err(|silence| self.failed_restart().unwrap_or_else(|| silence.clone()))?;
         let cluster = &self.without_clean_ups(seen)?;
+
         self.find_step(cluster, observed)?;
         let Some(step) = &self.current().cloned() else { return Ok(Decision::AllDone) };
         let Some(wanted) = self.action_for(step, cluster) else { return Ok(Decision::RolledBack) };
+
         let evidence = &self.plan.named_evidence(&observed.seen);
         let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
+
         // A member may come back as the leader, and not as planned. Another action would make the run forget its restart,
         // and repeat it for ever.
         let has_restarted = wanted.op().restarts()
@@ -223,6 +230,7 @@ impl<'p> Run<'p> {
             if has_restarted { None } else { evidence.leader_move_before(cluster, &wanted, later) };
         let action = first.as_ref().unwrap_or(&wanted);
         self.check_answer(action, cluster, evidence)?;
+
         // The step is judged as if leadership had already moved. This avoids a transfer for a step that is then
         // refused.
         let cluster = if first.is_some() { &cluster.after(action)? } else { cluster };
@@ -233,7 +241,7 @@ impl<'p> Run<'p> {
         Ok(Decision::Perform(action.clone()))
     }
 
-    /// If the restart of a cluster's only voter has failed, no member will answer again.
+    /// Returns the error of a failed restart of the cluster's only voter, after which no member will answer again.
     fn failed_restart(&self) -> Option<Vec<Finding>> {
         let (sent, before) = self.turn.sent.as_ref().zip(self.plan.stages.get(self.done()))?;
         let is_only_voter = before.voters().all(|(name, _)| *name == sent.member);
@@ -248,10 +256,12 @@ impl<'p> Run<'p> {
         if self.is_putting_back() && self.plan.position(cluster).is_some() {
             return Ok(());
         }
+
         let in_model =
             stale::cluster_id_and_members::position_from(&self.plan, self.done(), cluster)?;
         let step = observed.unfinished_upkeep.map_or(in_model, |upkeep| upkeep.min(in_model));
         self.check_is_not_a_repeat(step, cluster)?;
+
         if self.step != Some(step) {
             if !observed.peers_have_connected {
                 self.check_connections(cluster)?;
@@ -261,8 +271,10 @@ impl<'p> Run<'p> {
         Ok(())
     }
 
-    /// A stopped process leaves stale connections, which its peers notice only when a new one fails, up to
-    /// 2 s later. Until then, only its host can show that they have connected to the new process.
+    /// Delays the next step after an existing member was started, so that its peers can reconnect.
+    ///
+    /// A stopped process leaves stale connections, which its peers notice only when a new one fails, up to 2 s later.
+    /// Until then, only its host can show that they have connected to the new process.
     fn check_connections(&mut self, cluster: &ClusterModel) -> Result<(), Finding> {
         let Some(Step { action, member_id: Some(_), .. }) = self.current() else { return Ok(()) };
         let is_new = action.op().starts() && self.turn.sent.as_ref() == Some(action);
@@ -288,9 +300,11 @@ impl<'p> Run<'p> {
             code::NO_EFFECT_YET,
             format!("{} has not taken effect yet", action.doing()),
         );
+
         if self.turn.sent.as_ref() != Some(action) {
             self.turn.answer = None;
         }
+
         let is_overdue = self.turn.condition == Some(Condition::AwaitsEffect)
             && self.turn.lasted >= USUAL_ELECTION;
         let disarms_no_space = action.op() == Op::Disarm { alarm: AlarmKind::NoSpace };
@@ -307,7 +321,7 @@ impl<'p> Run<'p> {
         }
     }
 
-    /// How a run ends that has no step left. A cluster is not destroyed while one of its members may run.
+    /// Returns the result of a run that has no step left. Destroying a cluster fails if a member may still be running.
     fn result(&self, look: &Look) -> Result<Vec<Finding>, Vec<Finding>> {
         let failed = self.failed.keys().filter_map(|id| self.plan.steps.get(id - 1));
         match self.plan.not_destroyed(failed.map(|step| &step.action.member)) {
@@ -316,7 +330,7 @@ impl<'p> Run<'p> {
         }
     }
 
-    /// What the operator has to do although every step is done.
+    /// Returns the problems that the operator must still resolve although every step is done.
     ///
     /// A removal disarms its member's alarm by a second call, which may fail or never be sent. The step is
     /// done all the same, and the alarm goes on blocking every write.
@@ -331,11 +345,13 @@ impl<'p> Run<'p> {
         left
     }
 
-    /// Ctrl-C and `--until` end the run between two steps. A second Ctrl-C also ends it while a step is waiting.
+    /// Returns the error that ends the run if the operator asked to stop here. Ctrl-C and `--until` end the run between
+    /// two steps. A second Ctrl-C also ends it while a step is waiting.
     fn request_to_stop(&self, interrupts: u32) -> Option<Finding> {
         if interrupts >= 2 || (interrupts == 1 && self.turn.sent.is_none()) {
             return Some(interrupted());
         }
+
         let until = self.options.until.filter(|until| *until <= self.done())?;
         let message = format!("stopped after step {until}, as requested");
         Some(
@@ -344,13 +360,14 @@ impl<'p> Run<'p> {
         )
     }
 
-    /// etcd itself promotes at 90 % of the leader's log, so two observations must find a learner in sync.
+    /// Whether enough observations support an action. A promotion needs two that find the learner in sync, because etcd
+    /// itself accepts a learner with only 90 % of the leader's log.
     fn is_confirmed(&mut self, action: &Action) -> bool {
         let is_promotion = action.op() == Op::Promote;
         !is_promotion || self.lasts(Condition::InSync) >= TWO_LOOKS
     }
 
-    /// How long the same condition has lasted.
+    /// Makes `condition` the current condition, and returns how long it has lasted.
     fn lasts(&mut self, condition: Condition) -> Duration {
         if self.turn.condition.as_ref() != Some(&condition) {
             self.turn.condition = Some(condition);

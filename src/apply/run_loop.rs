@@ -1,4 +1,4 @@
-//! The loop of a run, and what it needs of the outside world.
+//! The main loop of a run, and its interface to the outside world.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -17,11 +17,12 @@ const MOST_OUTDATED: usize = 20;
 /// Whether an action may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AfterChores {
-    /// Nothing else is due before it.
+    /// No other work is due before the action.
     Ready,
     /// Something was done or time has passed, so the action must be judged again.
     ObserveAgain,
-    /// The same, but the time was spent watching a canary, and counts towards no timeout.
+    /// Like `ObserveAgain`, but the time was spent watching a canary, and counts towards neither the step's nor the
+    /// run's timeout.
     Watched,
 }
 
@@ -30,10 +31,10 @@ pub trait Environment {
     /// Observes the cluster, and checks that this run still holds the lock.
     fn observe(&mut self) -> impl Future<Output = Observed>;
 
-    /// Does the next thing that is due before an action, if there is one.
+    /// Does any work that is due before an action, such as a hook, and returns whether the action may be sent.
     fn get_ready(&mut self, action: &Action) -> impl Future<Output = Result<AfterChores, Finding>>;
 
-    /// Does the next thing that is due before the run may report success, if there is one.
+    /// Does any work that is due before the run may report success, such as watching a canary.
     fn get_ready_to_end(&mut self) -> impl Future<Output = Result<AfterChores, Finding>> {
         async { Ok(AfterChores::Ready) }
     }
@@ -61,12 +62,14 @@ pub async fn run_plan(
     let mut run = Run::new(Cow::Borrowed(plan), options);
     let (mut before, mut outdated) = (world.now(), 0);
     let mut has_watched = false;
+
     loop {
         let observed = world.observe().await;
         let now = world.now();
         let elapsed = if has_watched { Duration::ZERO } else { now.saturating_sub(before) };
         let mut next = run.next(&observed, elapsed);
         before = now;
+
         let standing = observed.look.cluster.as_ref().ok().map(ClusterModel::standing);
         world.note(Event::Look(run.done(), standing))?;
 
@@ -95,6 +98,7 @@ pub async fn run_plan(
             let message = "observing the cluster takes so long that the result is out of date";
             next = Next::End(Err(Finding::error(code::LOST_LOCK, message).into()));
         }
+
         match next {
             Next::Act(action) => {
                 world.note(Event::Act(&action))?;
@@ -104,6 +108,7 @@ pub async fn run_plan(
                     continue;
                 }
                 outdated = 0;
+
                 let answer = world.act(&action).await;
                 world.note(Event::Answer(&answer))?;
                 run.record_answer(action, answer, world.now().saturating_sub(before));

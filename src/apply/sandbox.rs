@@ -1,6 +1,6 @@
 //! A cluster to practice on: etcd processes on this machine, each at an address of its own.
 //!
-//! It uses the driver `process`, so `plan` and `apply` work on it.
+//! It uses the `process` driver, so `plan` and `apply` work on it.
 
 use std::fs;
 use std::io;
@@ -31,11 +31,11 @@ const PATIENCE: usize = 300;
 /// The options of a new sandbox.
 #[derive(Clone, Debug)]
 pub struct Sandbox {
-    /// Its folder, which must not exist yet.
+    /// The sandbox's directory, which must not exist yet.
     pub folder: PathBuf,
     /// The etcd program: a path, or a name on `PATH`.
     pub etcd: String,
-    /// How many members.
+    /// The number of members.
     pub members: u8,
     /// The first member's address; the others get consecutive ones. `None`: pick a free address.
     pub first_address: Option<Ipv4Addr>,
@@ -47,17 +47,19 @@ pub async fn up(sandbox: &Sandbox) -> Result<PathBuf, Vec<Finding>> {
     up_named(sandbox, "sandbox").await
 }
 
-/// [`up`], for a cluster with this name.
+/// Like [`up`], but gives the cluster this name.
 pub(crate) async fn up_named(sandbox: &Sandbox, name: &str) -> Result<PathBuf, Vec<Finding>> {
     let folder = &sandbox.folder;
     let file = folder.join("topology.yaml");
     let text = sandbox.topology(name)?;
     let topology = load(&file.display().to_string(), text.as_bytes())?.topology;
+
     fs::create_dir(folder).and_then(|()| fs::write(&file, &text)).map_err(|error| {
         Finding::error("E0506", format!("cannot make `{}`: {error}", folder.display()))
             .help("remove the earlier sandbox: `etcdplan sandbox down`")
             .help("or name another directory: `--dir DIR`")
     })?;
+
     if let Err(findings) = start(&topology, folder).await {
         down(folder).await?;
         return Err(findings);
@@ -65,16 +67,19 @@ pub(crate) async fn up_named(sandbox: &Sandbox, name: &str) -> Result<PathBuf, V
     Ok(file)
 }
 
+/// Starts all members, and waits until they are healthy and have a leader.
 async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
     let machines = &Machines::new(topology, &absolute(folder).unwrap_or_default())?;
     let members = topology.members.iter();
     let members: &Vec<_> =
         &members.map(|member| (member.name.clone(), member.peer_urls.clone())).collect();
+
     try_join_all(topology.members.iter().map(|entry| async move {
         let job = Job { members: members.clone(), ..Job::at_home(entry) };
         machines.do_job(&job, &mut |_| {}).await
     }))
     .await?;
+
     let endpoints = topology.members.iter().flat_map(|member| &member.client_urls).cloned();
     let cluster = Cluster::new(Settings { endpoints: endpoints.collect(), ..Settings::default() })?;
     for _ in 0..PATIENCE {
@@ -86,6 +91,7 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
         }
         sleep(Duration::from_millis(100)).await;
     }
+
     Err(Finding::error("E0505", "the new members did not elect a leader").into())
 }
 
@@ -99,11 +105,12 @@ pub async fn down(folder: &Path) -> Result<usize, Finding> {
     Ok(count)
 }
 
-/// In a sandbox of the first release, files that the user has added stay.
+/// Deletes a sandbox's directory. In a sandbox made by the first release, files that the user added are kept.
 fn delete(folder: &Path) -> io::Result<()> {
     if !folder.join(MARK_FILE).is_file() {
         return fs::remove_dir_all(folder);
     }
+
     for path in ["members", "topology.yaml", MARK_FILE].map(|name| folder.join(name)) {
         if path.is_dir() {
             fs::remove_dir_all(path)?;
@@ -114,16 +121,18 @@ fn delete(folder: &Path) -> io::Result<()> {
     if entries(folder)?.is_empty() { fs::remove_dir(folder.canonicalize()?) } else { Ok(()) }
 }
 
-/// [`down`], but the folder stays.
+/// Stops every process of a sandbox like [`down`], but keeps the directory.
 pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
     let file = fs::read_to_string(folder.join("topology.yaml")).unwrap_or_default();
     if !file.starts_with(MARK) && !folder.join(MARK_FILE).is_file() {
         let message = format!("`{}` is not a sandbox", folder.display());
         return Err(Finding::refusal("E0508", message).help("name its directory: `--dir DIR`"));
     }
+
     let running =
         || -> Vec<_> { processes(folder).iter().filter_map(|process| process.pid).collect() };
     let count = running().len();
+
     for round in 0..PATIENCE {
         let left = running();
         if left.is_empty() {
@@ -143,10 +152,11 @@ pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
 pub(crate) struct Process {
     pub member: String,
     pub host: String,
-    /// `None`: it has ended.
+    /// The PID, or `None` if the process has ended.
     pub pid: Option<Pid>,
 }
 
+/// Lists the processes of a sandbox, including those that have ended.
 pub(crate) fn processes(folder: &Path) -> Vec<Process> {
     let below = |folder: PathBuf| entries(&folder).unwrap_or_default();
     let running = |place: &Path| {
@@ -158,6 +168,7 @@ pub(crate) fn processes(folder: &Path) -> Vec<Process> {
         let place = place.canonicalize().ok()?;
         (link("cwd")? == place || link("fd/2")? == place.join("etcd.log")).then_some(pid)
     };
+
     let name = |path: &Path| Some(path.file_name()?.to_string_lossy().into_owned());
     let process = |place: PathBuf| {
         Some(Process { member: name(place.parent()?)?, host: name(&place)?, pid: running(&place) })
@@ -166,6 +177,7 @@ pub(crate) fn processes(folder: &Path) -> Vec<Process> {
 }
 
 impl Sandbox {
+    /// Generates the text of the sandbox's topology file.
     fn topology(&self, name: &str) -> Result<String, Finding> {
         let first = self.first_address.unwrap_or_else(free_address);
         if !first.is_loopback() {
@@ -173,6 +185,7 @@ impl Sandbox {
             let help = "a sandbox listens only on this machine: `--first-address 127.0.0.11`";
             return Err(Finding::error("E0506", message).help(help));
         }
+
         // Make the path absolute: in the topology file it would be relative to the sandbox folder.
         let etcd = if self.etcd.contains('/') {
             fs::canonicalize(&self.etcd)
@@ -183,8 +196,10 @@ impl Sandbox {
             Finding::error("E0506", format!("cannot use `{}`: {error}", self.etcd))
         })?;
         let etcd = serde_json::Value::from(etcd.display().to_string());
+
         let name =
             if name == "sandbox" { name } else { &serde_json::Value::from(name).to_string() };
+
         let member = |number: u8| {
             let address = Ipv4Addr::from_bits(first.to_bits() + u32::from(number));
             let urls =

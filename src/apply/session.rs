@@ -58,29 +58,29 @@ use failed_start::LastStarted;
 use last_apply_record::{Record, RecordState};
 use when_to_lock::RunLock;
 
-/// What the command knows besides the plan.
+/// The inputs of a run besides its plan.
 #[derive(Clone, Debug, Default)]
 pub struct SessionFlags {
     /// How long to wait for another apply that has the lock. `None`: `--lock none`.
     pub lock_timeout: Option<Duration>,
-    /// What the hosts have shown just before a recovery.
+    /// The state of the members and their disks just before a recovery.
     pub disks: DisksAtStart,
-    /// `--no-verify`.
+    /// Whether `--no-verify` was passed.
     pub skips_hashes: bool,
-    /// `--replace`.
+    /// The members named by `--replace`.
     pub replace: BTreeSet<Name>,
 }
 
 /// How a run has ended.
 #[derive(Debug)]
 pub struct RunEnd {
-    /// `Err` says why it has stopped. Running it again continues.
+    /// `Ok` if every step is done, or else why the run stopped. Running the plan again continues it.
     pub result: Result<(), Vec<Finding>>,
     /// Whether anything may have been changed.
     pub has_acted: bool,
-    /// What disturbed the cluster before the run did anything to it.
+    /// The disturbances, such as alarms, that the cluster had when the run first saw it with a leader.
     pub found: BTreeSet<Disturbance>,
-    /// What it has left behind.
+    /// The state in which the run left the members, with warnings about it.
     pub aftermath: Aftermath,
     /// The processes that must still be running at the final check.
     pub(super) processes: BTreeMap<MemberId, ServingProcess>,
@@ -98,7 +98,7 @@ pub async fn run_session<B: Backend>(
     let seen = assumed_health::before_first_answer(plan, &flags.disks.down);
     let finished_at = backend.finished_at().map(str::to_owned);
 
-    // The hosts of a saved plan were read again, and a loop may have ended since it was made.
+    // The hosts of a saved plan were read again, and a crash loop may have ended since the plan was made.
     let checked = backend.hosts().checked();
     let mut crashing = flags.disks.crashing.clone();
     if let Some(sites) = checked.as_ref().map(|checked| &checked.sites).or(plan.sites()) {
@@ -125,15 +125,19 @@ pub async fn run_session<B: Backend>(
         record: RecordState::default(),
         history: History::default(),
     };
+
     session.history.stopped.since = session.backend.earlier_stops();
     session.chores.api_servers.known = session.backend.hosts().control_plane();
     let shown = plan.as_checked(Vec::new(), checked);
     session.chores.changed.canaries = shown.canaries().into_iter().cloned().collect();
+
     let result = Box::pin(session.run(options)).await;
+
     let mut aftermath = Box::pin(session.aftermath(result.is_err())).await;
     aftermath.reach = session.change_reach(result.is_ok() || aftermath.standing.is_some());
     aftermath.warnings.append(&mut session.history.unverified);
     aftermath.warnings.extend(session.chores.api_servers.left_to_do());
+
     let mut found = session
         .history
         .first_disturbances
@@ -142,12 +146,13 @@ pub async fn run_session<B: Backend>(
     if flags.disks.has_no_alarm {
         found.remove(&Disturbance::NoSpace);
     }
+
     let tracked = session.chores.changed.tracked.into_iter();
     let processes = tracked.map(|(id, member)| (id, member.process)).collect();
     RunEnd { result, found, has_acted: session.history.has_acted, aftermath, processes }
 }
 
-/// The environment of a run on a backend.
+/// The state of one run, which connects the run loop to a backend and an operator.
 struct Session<'a, B: Backend, O> {
     plan: &'a Document,
     flags: &'a SessionFlags,
@@ -167,14 +172,14 @@ struct Session<'a, B: Backend, O> {
 struct History {
     /// Whether an action or a hook has begun.
     has_acted: bool,
-    /// The same, before the current action was announced.
+    /// The value of `has_acted` before the current action was announced.
     had_acted: bool,
     steps_done: usize,
     /// The member that was last asked to defragment, as it was then.
     last_defragmented: Option<LiveMember>,
     /// The members in the first observation of this run.
     members_at_start: Option<Vec<LiveMember>>,
-    /// What disturbed each cluster when this run first saw it with a leader.
+    /// The disturbances of each cluster when this run first saw it with a leader.
     first_disturbances: BTreeMap<ClusterId, BTreeSet<Disturbance>>,
     /// The last start that the driver has performed.
     last_start: Option<LastStarted>,
@@ -186,10 +191,11 @@ struct History {
 impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
     async fn observe(&mut self) -> Observed {
         self.wake_started_member().await;
-        // Before the observation, which must be fresh.
+        // Probe the hosts first, because the observation must be fresh.
         let exit = Box::pin(self.detect_exit()).await;
         let peers_have_connected = Box::pin(self.peers_have_connected()).await;
         Box::pin(self.read_stopped_hosts()).await;
+
         let mut since = self.now();
         let cluster = Box::pin(self.see_past_reboots()).await;
         Box::pin(self.check_changed_members(since, cluster.is_ok())).await;
@@ -197,11 +203,13 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             self.refresh_evidence().await;
         }
         self.note_state_of_start(cluster.is_ok());
+
         let seen = self.recording();
         let failed_start = self.detect_foreign_cluster().await.or(exit);
         let is_continued = self.record.status == Record::Inherited;
         let unfinished_upkeep =
             self.progress.unfinished_upkeep(&seen.evidence.databases, is_continued);
+
         let has_quorum = cluster.as_ref().is_ok_and(|seen| seen.standing().has_quorum());
         // Without a quorum, no other apply can take the lock, and we cannot renew it.
         if has_quorum && let Some(age) = self.lock.age() {
@@ -212,6 +220,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             .is_err_and(|why| why.iter().any(|finding| finding.code == code::LOCK_IS_HELD));
         let evidence = seen.live.members.iter().filter_map(model::evidence).collect();
         let look = Look { since, cluster, evidence, interrupts: *self.limits.interrupts.borrow() };
+
         let failed_member = self.chores.changed.failed.clone();
         self.count_watch_time();
         Observed {
@@ -242,6 +251,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         self.stop_watching_start();
         self.begin_start(action)?;
         self.expect_effect_on_process(action);
+
         if let Err(unrecorded) = self.record_intent().await {
             // Unlike a write that timed out, a rejected one is known to have changed nothing.
             if unrecorded.code == code::STUCK_LOCK {
@@ -249,22 +259,26 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
             }
             return Err(unrecorded);
         }
+
         Box::pin(self.confirm_lock()).await?;
         // Taking the lock has proved that no other apply is running. The lock cannot be kept while its cluster is
         // stopped.
         if self.sees_ending_cluster() {
             self.lock.release(self.etcd.now()).await;
         }
+
         // A membership call ends within seconds, and must do so while this run holds the lock.
         if action.op().channel() == Channel::Membership {
             return self.perform(action).await;
         }
+
         let (limits, clock) = (self.limits.clone(), Arc::clone(&self.etcd));
         limits.unless_aborted(action.doing(), Box::pin(self.perform(action)), &*clock).await?;
         // A reboot has only been requested so far.
         if let Op::Reboot { .. } = action.op() {
             return Ok(());
         }
+
         if action.op().starts()
             && let Some(entry) = self.plan.topology.member(&action.member)
         {
@@ -284,6 +298,7 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
         if let Event::Act(_) = event {
             self.history.had_acted = std::mem::replace(&mut self.history.has_acted, true);
         }
+
         let fact = match event {
             Event::Act(action) => Fact::Act(action.clone()),
             Event::Answer(answer) => Fact::Answer(answer.clone().err()),
@@ -313,9 +328,11 @@ impl<B: Backend, O: Operator + Send> Environment for Session<'_, B, O> {
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
+    /// Runs the plan, then finishes the hooks and API servers, records the result and releases the lock.
     async fn run(&mut self, options: RunOptions) -> Result<(), Vec<Finding>> {
         self.backend.write_journal(JournalLine::Begin(&self.etcd.holder(), self.plan))?;
         self.read_outage().await?;
+
         let mut end = run_plan(self.plan, options, self).await;
         // The run may have gone on to finish a move, and have failed there too.
         if let (Err(findings), Some(failed)) = (&mut end, &self.chores.changed.failed)
@@ -324,6 +341,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             findings.retain(|finding| finding.code != code::STOPPED_AS_ASKED);
             findings.push(failed.why.clone());
         }
+
         let mut failure = end.as_mut().err().and_then(|findings| findings.first_mut());
         if let Some(failure) = &mut failure {
             Box::pin(self.add_state_of_host(failure)).await;
@@ -335,6 +353,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Err(failed) = Box::pin(self.end_api_servers(end.is_ok())).await {
             end = Err(end.err().into_iter().flatten().chain([failed]).collect());
         }
+
         if end.is_ok() && self.plan.is_recovery() && self.history.has_acted {
             end = Box::pin(self.check_writes_after_recovery()).await.map_err(Vec::from);
         }
@@ -344,12 +363,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             self.wait_for_end_of_downgrade(to).await;
         }
+
         if end.is_ok() && self.history.has_acted {
             Box::pin(self.forget_obsolete_originals()).await;
         }
         let recorded = Box::pin(self.record_end(end.is_ok())).await;
         end = end.and(recorded.map_err(Vec::from));
         self.flush_deferred().await;
+
         self.end_outage(end.is_ok()).await;
         self.lock.release(self.etcd.now()).await;
         end
@@ -367,7 +388,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.backend.write_journal(JournalLine::Remark(line.as_str()))
     }
 
-    /// Whether the last observation is of a cluster that this plan ends.
+    /// Whether the last observation is of a cluster that this plan replaces or destroys.
     fn sees_ending_cluster(&self) -> bool {
         self.plan.ends_cluster(self.progress.seen.cluster_id)
     }

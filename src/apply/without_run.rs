@@ -22,8 +22,10 @@ use crate::plan::outline::outline;
 use crate::plan::request::Task;
 use crate::safety::unfinished_apply;
 
-/// Ends an apply that needs no run, and returns its exit code. `task` is what a plan from a file was asked for.
-/// `expected` is the id of `--expect`. `agrees_to_drop` asks a person whether an earlier apply's work is abandoned.
+/// Ends an apply that needs no run and returns its exit code, or returns `None` if a run is needed.
+///
+/// `task` is the requested task, for a plan made from a topology file. `expected` is the id of `--expect`.
+/// `agrees_to_drop` asks the operator whether to abandon an earlier apply's work.
 pub async fn end_without_run(
     plan: &Document,
     task: Option<&Task>,
@@ -42,6 +44,7 @@ pub async fn end_without_run(
     if !is_healthy(plan, &plan.base) {
         return Some(Exit::Refused);
     }
+
     if matches!(task, Some(Task::Change(_)))
         && let Some(rejection) = Box::pin(find_rejected_write(&plan.base, &**cluster)).await
     {
@@ -60,6 +63,7 @@ pub async fn end_without_run(
     if keeps_record {
         say("The earlier apply still counts as unfinished, because it left work pending.".into());
     }
+
     let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
     let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates)
         || (matches!(task, Some(Task::Change(_)))
@@ -69,6 +73,7 @@ pub async fn end_without_run(
     } else {
         (supersedes || has_found_settings).then_some(Update::FinishedApply)
     };
+
     if (update.is_some() || Deferred::load(&**cluster, &plan.base).keys().next().is_some())
         && let Err(why) = update_records(plan, update, cluster, hosts).await
     {
@@ -99,7 +104,8 @@ async fn has_upkeep_left(live: &Observation, cluster: &impl Etcd) -> bool {
     intent.is_some_and(|intent| intent.is_upkeep() && !intent.remaining(live).is_empty())
 }
 
-/// Repeats the write check on the members with an unfinished change. If it failed after the last step, the retry has no steps.
+/// Repeats the write check on the voters with an unfinished change, and describes the first rejection. If that check
+/// failed after the last step, the retry has no steps that would repeat it.
 async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<Text> {
     let change = last_apply::change(cluster, live).await.ok()??;
     for member in live.voters().filter(|member| change.unfinished_start(member).is_some()) {
@@ -114,7 +120,8 @@ async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<
     None
 }
 
-/// Upkeep that has nothing left to do says nothing about an unfinished change of members.
+/// Whether this empty apply ends an earlier, unfinished one. Upkeep ends only earlier upkeep, because it says nothing
+/// about an unfinished change of members.
 async fn supersedes_unfinished_apply(
     plan: &Document,
     task: Option<&Task>,
@@ -136,13 +143,13 @@ async fn supersedes_unfinished_apply(
 /// What an empty apply writes to the record of the last apply.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Update {
-    /// The settings that it has found. The earlier apply stays unfinished.
+    /// Only the settings that were found on the hosts. The earlier apply stays unfinished.
     OnlySettings,
-    /// A whole record, with itself as the last apply.
+    /// A complete record that names this apply as the last, finished one.
     FinishedApply,
 }
 
-/// Writes the `update`, and the records that have waited on this machine.
+/// Takes the lock, and writes the `update` and the records that are queued on this machine.
 async fn update_records(
     plan: &Document,
     update: Option<Update>,
@@ -153,10 +160,12 @@ async fn update_records(
         LockAttempt::Taken(lock) => lock,
         LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
     };
+
     let written = match update {
         Some(update) => Box::pin(write_unless_stale(plan, update, &**cluster, hosts)).await,
         None => Ok(()),
     };
+
     let flushed = deferred::flush(&**cluster, &plan.base).await.map_err(key_unavailable);
     lock.release().await;
     written.and(flushed)
@@ -178,6 +187,7 @@ async fn write_unless_stale(
             "the cluster has changed since this plan was made",
         ));
     };
+
     for job in cleanup_jobs(plan) {
         hosts.forget_obsolete_originals(&job).await?;
     }

@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct FailedJoin {
     learner: Name,
-    /// Why it did not join.
+    /// Why the learner did not join.
     why: Vec<Finding>,
     stop: Action,
     /// The answer to `stop`. A host that cannot be reached does not hold up the removal.
@@ -53,19 +53,23 @@ impl Run<'_> {
         Some(next)
     }
 
+    /// Prepares the removal of the current step's learner, if its join has failed and the policy asks for removal.
     fn failed_join(&self, cluster: &ClusterModel, why: &[Finding]) -> Option<FailedJoin> {
         let step = self
             .current()
             .filter(|step| self.plan.requires().remove_failed_joins && self.plan.is_join(step))?;
         let learner = step.action.member.clone();
+
         let is_to_blame =
             cluster.members.get(&learner)?.health != Health::Healthy || self.turn.sent.is_some();
         let is_late = self.turn.waited >= self.options.step_timeout && is_to_blame;
         let did_not_start = step.op().starts() && matches!(self.turn.answer, Some(Err(_)));
         let has_crashed = why.iter().any(|finding| finding.code == code::CRASHED);
+
         // No learner catches up without a quorum, and a cluster that someone else changes is left alone.
         let is_as_planned = cluster.lost_quorum().is_none()
             && self.plan.stages.get(self.done())?.same_members(cluster);
+
         let at = self.plan.topology.member(&learner)?.place();
         ((is_late || did_not_start || has_crashed) && is_as_planned).then(|| FailedJoin {
             stop: Op::Stop { at: &at }.on(&learner),
@@ -102,24 +106,27 @@ impl FailedJoin {
         }
     }
 
-    /// `None`: the learner has left.
+    /// Returns the next action of the removal, or `None` once the learner is no longer listed.
     fn next_action(
         &mut self,
         plan: &Plan,
         cluster: &ClusterModel,
     ) -> Result<Option<Action>, Vec<Finding>> {
         let Some(listed) = cluster.members.get(&self.learner) else { return Ok(None) };
+
         // A promotion that got no answer may take effect late.
         if listed.role == Role::Voter {
             self.waited = PATIENCE;
             return Err(Finding::refusal("E0434", "it votes now").into());
         }
+
         let remove = Op::Remove.on(&self.learner);
         // A learner that never joined has no data worth keeping, so its removal is judged without evidence.
         judge(cluster, &remove, &NamedEvidence::default(), &plan.limits)?;
         if self.stopped.is_none() {
             return Ok(Some(self.stop.clone()));
         }
+
         let Some(answer) = self.removed.take() else { return Ok(Some(remove)) };
         answer?;
         Err(Finding::not_yet(code::NO_EFFECT_YET, format!("{remove} has not taken effect yet"))
@@ -132,6 +139,7 @@ impl FailedJoin {
             .help("fix the cause, empty the member's data directory, and apply again")
     }
 
+    /// Builds the error for a learner that could not be removed.
     fn stays(&self, plan: &Plan, obstacles: Vec<Finding>) -> Finding {
         Finding::error(
             "E0434",
@@ -141,7 +149,7 @@ impl FailedJoin {
         .details(self.process(plan))
     }
 
-    /// What was done about the learner's process.
+    /// Describes the result of stopping the learner's process, if that was tried.
     fn process(&self, plan: &Plan) -> Option<String> {
         let driver = &plan.topology.driver;
         let is_by_hand = self.stop.host_task().is_some_and(|task| driver.is_by_hand(&task));

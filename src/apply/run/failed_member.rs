@@ -37,8 +37,11 @@ impl Run<'_> {
         Some(if is_current { self.or_remove_learner(end, &observed.look) } else { end })
     }
 
-    /// Waits instead of going back to a finished start, which looks undone while its member is not healthy. `index` is
-    /// that of the first step that looks undone. A recovery does go back, because it needs that member for its quorum.
+    /// Returns a finding that keeps the run from repeating a finished start, which looks undone while its member is
+    /// unhealthy.
+    ///
+    /// `index` is the first step that looks undone. A recovery does repeat the start, because it needs that member for
+    /// its quorum.
     pub(super) fn check_is_not_a_repeat(
         &self,
         index: usize,

@@ -1,4 +1,4 @@
-//! How long a run waits for what blocks it, and what it says when it gives up.
+//! How long a run waits for blocking findings to clear, and the hints after a timeout.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -40,11 +40,12 @@ impl Run<'_> {
                 worst.help.extend(advice.map(Into::into));
             }
         }
+
         findings.extend(self.failures());
         Next::End(Err(findings))
     }
 
-    /// A longer timeout helps only if something is still in progress.
+    /// Picks the hint for a step that timed out. Suggests a longer timeout only if something may still be in progress.
     fn advice_after_timeout(&self, look: &Look, has_help: bool) -> Option<&'static str> {
         let member = self.current().zip(look.cluster.as_ref().ok());
         let member = member.and_then(|(step, cluster)| cluster.members.get(&step.action.member));
@@ -56,6 +57,7 @@ impl Run<'_> {
                 "it runs a different version: install the file's etcd version there, then run it again",
             );
         }
+
         match member.map(|member| member.health) {
             Some(Health::Behind) => {
                 Some("it is still catching up: run it again, or raise `--step-timeout`")
@@ -80,6 +82,7 @@ impl Run<'_> {
         self.options.timeout.is_some_and(|timeout| self.taken >= timeout)
     }
 
+    /// Whether the run keeps waiting for a finding to clear, given its severity and the time waited so far.
     fn is_retryable(&mut self, finding: &Finding) -> bool {
         let lasted = self.lasts(finding.into());
         match finding.severity {

@@ -17,7 +17,7 @@ pub(super) struct Failure {
 }
 
 impl Run<'_> {
-    /// Continues the run without this step, if that is possible.
+    /// Records the current step as failed if the run can continue without it. Returns whether it did so.
     pub(super) fn go_on_without(&mut self, why: &Finding) -> bool {
         let Some(step) = self.current() else { return false };
         // A move that has not definitely failed may still take effect.
@@ -28,6 +28,7 @@ impl Run<'_> {
         if !goes_on || self.failed.contains_key(&step.id) {
             return false;
         }
+
         let aftermath = is_put_back.then_some("the member is started again on its old host");
         let why = why.clone().details(aftermath);
         let id = step.id;
@@ -39,7 +40,7 @@ impl Run<'_> {
         self.failed.values().map(|failure| failure.why.clone()).collect()
     }
 
-    /// When all else is done, each clean-up is tried once more: its machine may be back.
+    /// Returns the next failed clean-up to retry. Each is retried once at the end, because its machine may be back.
     pub(super) fn try_again(&mut self) -> Option<Action> {
         let (step, failure) = self.failed.iter_mut().find(|(_, failure)| !failure.tried_again)?;
         failure.tried_again = true;
@@ -52,7 +53,7 @@ impl Run<'_> {
         its.for_each(|step| drop(self.failed.remove(&step.id)));
     }
 
-    /// The cluster as if the clean-ups that failed were done: nothing else waits for them.
+    /// Returns the cluster as if the failed clean-ups were done, so that later steps do not wait for them.
     pub(super) fn without_clean_ups(&self, seen: &ClusterModel) -> Result<ClusterModel, Finding> {
         let failed = self.plan.steps.iter().filter(|step| self.failed.contains_key(&step.id));
         let mut clean_ups = failed.filter(|step| !matches!(step.op(), Op::MoveData { .. }));
@@ -65,24 +66,28 @@ impl Run<'_> {
         let (Op::Stop { at } | Op::Wipe { at } | Op::PutAside { at, .. }) = step.op() else {
             return false;
         };
+
         // Only a stop that has failed is passed over. A member that still answers after its stop is waited for.
         if self.plan.purpose() == Purpose::Destroy {
             return self.turn.sent.is_some()
                 && self.turn.condition != Some(Condition::AwaitsEffect);
         }
+
         let needs_machine = |later: &Step| matches!(later.op(), Op::Start { at: location } if location.host == at.host);
         let now = self.plan.stages.get(step.id);
         let has_left = now.is_some_and(|now| !now.members.contains_key(&step.action.member));
         has_left && !self.plan.steps.iter().skip(step.id).any(needs_machine)
     }
 
+    /// Whether the current step is a failed move that is being rolled back.
     pub(super) fn is_putting_back(&self) -> bool {
         let has_failed = |step: &Step| self.failed.contains_key(&step.id);
         self.current()
             .is_some_and(|step| matches!(step.op(), Op::MoveData { .. }) && has_failed(step))
     }
 
-    /// The step's action or, after a failed move, the next action of the rollback. `None`: that is complete.
+    /// Returns the step's action or, after a failed move, the next action of the rollback. Returns `None` once the
+    /// rollback is complete.
     ///
     /// A failed copy has changed nothing, so the old process starts on its old host. Its peer URLs are
     /// reverted after that: with one or two voters, there is no quorum until it runs.
@@ -91,10 +96,12 @@ impl Run<'_> {
         let Some(Op::MoveData { from, .. }) = failed else {
             return Some(step.action.clone());
         };
+
         let base = self.plan.stages.first().and_then(|base| base.members.get(member));
         let peer_urls = &base.map(|base| base.peer_urls.clone()).unwrap_or_default();
         let start = Op::Start { at: from };
         let update = Op::UpdatePeerUrls { peer_urls };
+
         // An isolated member is already running: only its peer URLs are wrong.
         let runs =
             cluster.members.get(member).is_some_and(|state| state.health == Health::Isolated);

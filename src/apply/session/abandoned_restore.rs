@@ -16,24 +16,24 @@ use crate::plan::job::Job;
 use crate::plan::outline::restores_backup;
 use crate::plan::progress::stale::disks::plan_again;
 
-/// After this long, the old members may have been started and stopped again without being observed.
+/// How often the hosts are checked. In this time, the old members may have been started and stopped unobserved.
 const RECHECK_AFTER: Duration = Duration::from_secs(3);
 
-/// The time of a stop and the age of a database are both rounded to seconds.
+/// The tolerance, in seconds, for comparing the time of a stop with the age of a database. Both are rounded to seconds.
 const ROUNDING: i64 = 1;
 
 /// The members that a restore has stopped.
 #[derive(Default)]
 pub(super) struct StoppedMembers {
-    /// When each was first seen stopped, in seconds since 1970.
+    /// When each member was first seen stopped, in seconds since 1970.
     pub since: BTreeMap<Name, i64>,
     hosts_checked_at: Option<Duration>,
-    /// One of them that has run again.
+    /// A stopped member that has run again.
     restarted: Option<Name>,
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// Notes the stops among the finished steps.
+    /// Records the current time for each finished `stop` step that has no time yet.
     pub(super) fn note_stops(&mut self) {
         let Some(now) = seconds(&self.etcd.date()) else { return };
         for step in self.plan.steps.iter().take(self.history.steps_done) {
@@ -43,7 +43,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// Asks the hosts whether a stopped member has written to its old data since.
+    /// Asks the hosts whether a member has written to its old data since it was stopped.
     pub(super) async fn read_stopped_hosts(&mut self) {
         let stopped = &self.history.stopped;
         let is_recent =
@@ -86,6 +86,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             .detail("the restore would also discard the writes made since then"))
     }
 
+    /// Whether the plan restores a backup, and the run has neither started a member nor seen the new cluster.
     fn may_be_backed_out(&self) -> bool {
         restores_backup(self.plan)
             && self.progress.seen.cluster_id == self.plan.base.cluster_id

@@ -16,14 +16,16 @@ use crate::plan::way_back::ChangeReach;
 pub struct Aftermath {
     /// The standing after a run that has stopped early. Absent if the cluster could not be observed then.
     pub standing: Option<Standing>,
-    /// The members that went down although no step stops them, or that ssh hides, and what the API servers need.
+    /// Warnings for the operator, such as members that went down unexpectedly, failed ssh tunnels and stopped API
+    /// servers.
     pub warnings: Vec<Finding>,
     /// Which members have the change. Absent for other kinds of plan, such as a recovery.
     pub(crate) reach: Option<ChangeReach>,
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// A run may stop long after its last observation, for example in a hook or a job that has taken a member down.
+    /// Returns the state in which the run left the cluster. If the run stopped early, the cluster is observed again: a
+    /// hook or a job may have taken a member down since the last observation.
     pub(super) async fn aftermath(&mut self, has_stopped_early: bool) -> Aftermath {
         if !self.history.has_acted {
             return Aftermath::default();
@@ -35,12 +37,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 reach: None,
             };
         }
+
         self.limits.interrupts.mark_unchanged();
         let look = tokio::select! {
             biased;
             Ok(()) = self.limits.interrupts.changed() => return Aftermath::default(),
             look = self.etcd.look() => look,
         };
+
         let has_answered = look.is_ok();
         let standing = match self.progress.observe(look) {
             Ok(cluster) => cluster.standing(),
@@ -56,6 +60,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 };
             }
         };
+
         Aftermath {
             standing: Some(standing),
             warnings: Vec::from_iter(self.who_went_down()),
@@ -79,6 +84,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             .is_some_and(|last| last.finished && last.topology == self.plan.scope().file);
         let mut reach =
             ChangeReach { has_removed_member, is_file_unchanged, ..ChangeReach::default() };
+
         for member in &seen.members {
             let name = self.plan.name(member);
             let before = self.plan.base.member(member.id);
@@ -105,6 +111,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Some(reach)
     }
 
+    /// Returns a warning about the members that went down or restarted although no step stops them.
     fn who_went_down(&self) -> Option<Finding> {
         let is_left_running = |member: &&LiveMember| {
             let name = self.plan.name(member);
@@ -113,6 +120,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 && !self.chores.changed.has_failed(&name)
                 && self.plan.steps_of(&name).all(|step| step.op().is_upkeep())
         };
+
         let went_down = |then: &LiveMember| {
             let now = self.progress.seen.member(then.id)?;
             if !now.health.may_run() {
@@ -121,6 +129,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             (!is_same_process(then, now))
                 .then(|| format!("{now} crashed or was restarted, and is running as a new process"))
         };
+
         let members = self.history.members_at_start.iter().flatten().filter(is_left_running);
         let lines: Vec<_> = members.filter_map(went_down).collect();
         let finding = Finding::warning("W0428", "a member went down unexpectedly");

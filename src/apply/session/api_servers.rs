@@ -1,4 +1,4 @@
-//! What a run does for Kubernetes' API servers. `chores.rs` says when.
+//! Stops, starts and waits for Kubernetes' API servers during a run. `chores.rs` decides when.
 //!
 //! A recovery stops and starts them. Only their hosts record that, so a run that continues repeats both, which is safe.
 //! Any other plan takes no member down while an API server that was ready is not. Its intent records which ones were.
@@ -29,27 +29,27 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a recovery waits for the API servers at its end. One that was broken before never gets ready.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What a run knows about the API servers. Each is named by its host.
+/// The state of the API servers during a run. Each is identified by its host.
 #[derive(Debug, Default)]
 pub(super) struct ApiServerState {
-    /// What the check of the hosts has found, with the stops and starts since.
+    /// The control plane as the host checks found it, updated with this run's stops and starts.
     pub known: ControlPlane,
-    /// Those that this change has seen ready.
+    /// The API servers that were seen ready during this change.
     pub were_ready: BTreeSet<String>,
-    /// The last action before which all of those were ready.
+    /// The last action for which the wait for the API servers succeeded.
     pub ready_for: Option<Action>,
-    /// Whether this run has tried to stop those that its plan names.
+    /// Whether this run has tried to stop the API servers that its plan names.
     pub has_stopped: bool,
-    /// Those that it has tried to start.
+    /// The API servers that this run has tried to start.
     started: BTreeSet<String>,
-    /// Those that the operator knows it does not wait for.
+    /// The API servers that were reported to the operator as not being waited for.
     skipped: BTreeSet<String>,
-    /// What the operator must know at the end.
+    /// The warnings to show at the end of the run.
     warnings: Vec<Finding>,
 }
 
 impl ApiServerState {
-    /// An API server that is to start once this many steps are done.
+    /// Returns the next API server that is due to start after `done` steps.
     pub(super) fn next_start<'p>(
         &self,
         progress: &Progress<'p>,
@@ -61,7 +61,7 @@ impl ApiServerState {
         })
     }
 
-    /// What is left to the operator, however the run has ended.
+    /// Returns the warnings for the end of the run, including those about API servers that are still stopped.
     pub(super) fn left_to_do(&self) -> Vec<Finding> {
         self.known.stopped().chain(self.warnings.iter().cloned()).collect()
     }
@@ -73,23 +73,27 @@ impl ApiServerState {
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// A host that fails here does not hold up the recovery.
+    /// Stops the API servers that the plan names. A failure on a host is only a warning, and does not block the
+    /// recovery.
     pub(super) async fn stop_api_servers(&mut self) -> Result<(), Finding> {
         Box::pin(self.confirm_lock()).await?;
         let confirmed_at = self.now();
         self.history.has_acted = true;
+
         let all: Vec<_> = self.plan.paused_api_servers().collect();
         for paused in &all {
             self.show_and_journal(format!("stopping the API server on `{}`", paused.host))?;
             // A stop whose answer is lost may have worked.
             self.chores.api_servers.note(*paused, true);
         }
+
         let (hosts, etcd) = (self.backend.hosts(), &*self.etcd);
         let stops = all.iter().map(async |it| {
             let was_suspended = etcd.now().saturating_sub(confirmed_at) > LONG_ABSENCE;
             if was_suspended { None } else { Some(hosts.stop_api_server(it.host, it.server).await) }
         });
         let results = join_all(stops).await;
+
         // After a suspension this chore is due again, and first confirms the lock.
         self.chores.api_servers.has_stopped = results.iter().all(Option::is_some);
         for (paused, result) in all.iter().zip(results) {
@@ -105,7 +109,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// After a failure, the other members still join. The end of the run reports it.
+    /// Starts a stopped API server. A failed start is reported at the end of the run, so the other members still join.
     pub(super) async fn start_api_server(
         &mut self,
         paused: PausedApiServer<'_>,
@@ -113,6 +117,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Box::pin(self.confirm_lock()).await?;
         let PausedApiServer { host, server, .. } = paused;
         self.chores.api_servers.started.insert(host.to_owned());
+
         match self.backend.hosts().start_api_server(host, server).await {
             Ok(true) => {
                 self.history.has_acted = true;
@@ -135,7 +140,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// Waits before an action takes a member down. Its own API server need not be ready: the action may be its repair.
+    /// Waits for the API servers before an action takes a member down. That member's own API server need not be ready:
+    /// the action may be its repair.
     pub(super) async fn await_api_servers_before(&mut self, action: Action) -> Result<(), Finding> {
         let own = self.progress.member(&action).map(|it| self.plan.topology.place_of(it).host);
         self.await_api_servers(own.as_deref(), self.limits.step_timeout).await?;
@@ -155,6 +161,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             self.progress.seen = now;
         }
+
         while let Some(due) =
             self.chores.api_servers.next_start(&self.progress, self.history.steps_done)
             && !self.limits.is_aborted()
@@ -162,6 +169,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             self.start_api_server(due).await?;
         }
+
         if is_complete && let Some(paused) = self.plan.paused_api_servers().next() {
             self.end_recovery(paused.server).await
         } else if is_complete && !self.chores.api_servers.were_ready.is_empty() {
@@ -171,6 +179,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
+    /// Checks that a recovery has started all API servers again, waits for them, and warns about outdated controllers.
     async fn end_recovery(&mut self, server: &ApiServer) -> Result<(), Finding> {
         let state = &mut self.chores.api_servers;
         let is_stopped = |host| {
@@ -186,10 +195,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 .details(why)
                 .help("run the same command again"));
         }
+
         let waited =
             self.await_api_servers(None, self.limits.step_timeout.min(START_TIMEOUT)).await;
         let warnings = &mut self.chores.api_servers.warnings;
         warnings.extend(waited.err().map(Finding::into_warning));
+
         // Backing out keeps the old data. A plan that adds members is the rest of a restore.
         if !self.plan.has_step(|op| op.replaces_cluster() || matches!(op, Op::AddLearner { .. })) {
             return Ok(());
@@ -204,6 +215,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
+    /// Waits up to `limit` for the API servers that should be ready, apart from the one on the host `except`.
     async fn await_api_servers(
         &mut self,
         except: Option<&str>,
@@ -214,6 +226,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         loop {
             let mut late = self.late_api_servers().await;
             late.retain(|host| Some(host.as_str()) != except);
+
             let waited = self.now().saturating_sub(began);
             for host in late.difference(&awaited) {
                 self.show(format!("waiting for the API server on `{host}` to be ready"));
@@ -222,6 +235,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 let time = TimeSpan::rounded(waited);
                 self.show(format!("the API server on `{host}` is ready after {time}"));
             }
+
             let Some(host) = late.first() else { return Ok(()) };
             if *self.limits.interrupts.borrow() > 0 {
                 return Err(Finding::error(code::INTERRUPTED, "interrupted")
@@ -231,6 +245,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             } else if waited >= limit {
                 return Err(self.not_ready(host, limit));
             }
+
             awaited = late;
             self.rest(POLL_INTERVAL).await;
         }
@@ -247,6 +262,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let answers = servers
             .filter(|(_, server)| !server.is_stopped)
             .map(async |(host, server)| (host.clone(), hosts.ask_api_server(host, server).await));
+
         let mut late = BTreeSet::new();
         for (host, answer) in BTreeMap::from_iter(join_all(answers).await) {
             let state = &mut self.chores.api_servers;

@@ -41,16 +41,16 @@ pub(super) struct Watch {
 enum WatchKind {
     Canary,
     Leader,
-    /// It does not answer, and may have crashed.
+    /// The member does not answer, and may have crashed.
     Unanswered,
 }
 
 /// The timing of the watches before one step.
 #[derive(Debug, Default)]
 pub(super) struct WatchTimer {
-    /// When the current pause began, until the observation after it.
+    /// When the current pause began. The next observation clears it.
     pause_began: Option<Duration>,
-    /// The time that they have taken.
+    /// The total time spent watching.
     spent: Duration,
     /// The last watch that the operator was told about.
     announced: Option<(MemberId, WatchKind)>,
@@ -61,12 +61,12 @@ pub(super) struct CanaryGate<'a, 'p> {
     pub progress: &'a Progress<'p>,
     pub changed: &'a ChangedMembers,
     pub steps_done: usize,
-    /// Absent at the end of the run.
+    /// The next action, or `None` at the end of the run.
     pub action: Option<&'a Action>,
 }
 
 impl<'a> CanaryGate<'a, '_> {
-    /// A member that has the change, and must be tracked before the run goes on or reports success.
+    /// Returns a member that has the change, and must be tracked before the run continues or reports success.
     pub(super) fn untracked_member(&self) -> Option<&'a LiveMember> {
         let mut untracked =
             self.other_members().filter(|member| !self.changed.tracked.contains_key(&member.id));
@@ -83,7 +83,7 @@ impl<'a> CanaryGate<'a, '_> {
         }
     }
 
-    /// The watch that is due, if there is one.
+    /// Returns the next member that the run must wait for, and why.
     pub(super) fn next_watch(&self) -> Option<Watch> {
         let plan = self.progress.plan;
         if self.changed.tracked.is_empty()
@@ -128,6 +128,7 @@ impl<'a> CanaryGate<'a, '_> {
         if plan.purpose() != Purpose::Change {
             return false;
         }
+
         let Some(member) = self.progress.member(action) else {
             return matches!(op, Op::AddLearner { .. }) && !plan.is_repair(step);
         };
@@ -142,7 +143,8 @@ impl<'a> CanaryGate<'a, '_> {
             && (op.takes_down() || matches!(op, Op::MoveLeader { .. } | Op::UpdatePeerUrls { .. }))
     }
 
-    /// Whether a member has the change that an action would spread. A failed member must not block a revert or repair.
+    /// Whether a member must pass its checks before an action, because it has the change that the action would spread.
+    /// A failed member must not block a revert or repair.
     fn must_pass_before(&self, member: &LiveMember, action: &Action) -> bool {
         let plan = self.progress.plan;
         let Some(started_with) = self.started_with(member) else {
@@ -181,7 +183,7 @@ impl<'a> CanaryGate<'a, '_> {
         self.changed.inherited.get(&member.id).copied()
     }
 
-    /// The step that is still to start or remove a member.
+    /// Returns the first remaining step that starts or removes a member.
     fn pending_step(&self, member: &LiveMember) -> Option<&Step> {
         let (plan, name) = (self.progress.plan, self.progress.plan.name(member));
         let mut pending = plan.steps.iter().skip(self.steps_done);
@@ -190,6 +192,7 @@ impl<'a> CanaryGate<'a, '_> {
         })
     }
 
+    /// Returns all members except the target of the next action.
     fn other_members(&self) -> impl Iterator<Item = &'a LiveMember> {
         let target = self.action.and_then(|action| self.progress.member(action)).map(|it| it.id);
         self.progress.seen.members.iter().filter(move |member| Some(member.id) != target)
@@ -197,7 +200,8 @@ impl<'a> CanaryGate<'a, '_> {
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// Pauses until the next observation of a watch.
+    /// Shows the countdown of a watch, and pauses until the next observation. Fails if the member does not stay
+    /// healthy.
     pub(super) async fn watch(
         &mut self,
         Watch { member, kind, healthy_for }: Watch,

@@ -21,11 +21,11 @@ use crate::plan::job::Job;
 /// What a run knows about the members that have the change.
 #[derive(Debug, Default)]
 pub(super) struct ChangedMembers {
-    /// The starts of the canaries that the plan has shown.
+    /// The steps that start the canaries, as shown in the plan.
     pub canaries: Vec<Step>,
     /// The members that unfinished earlier runs have started, and that this run has not touched.
     pub inherited: BTreeMap<MemberId, StartedWith>,
-    /// The starts that this run has sent, until their members serve.
+    /// The starts that this run has sent, and whose members are not serving yet.
     pub starting: Vec<Action>,
     pub tracked: BTreeMap<MemberId, TrackedMember>,
     /// The first member that crashed or rejected a write.
@@ -53,7 +53,7 @@ pub(super) struct TrackedMember {
 pub(super) struct Streak {
     since: Option<Duration>,
     pub length: Duration,
-    /// Whether it has once lasted for `policy.minHealthyTime`.
+    /// Whether the condition has ever held for `policy.minHealthyTime`.
     pub has_passed: bool,
 }
 
@@ -71,7 +71,7 @@ impl ChangedMembers {
         self.failed.as_ref().is_some_and(|failed| failed.name == *member)
     }
 
-    /// Restarts a member's clocks, because only now does it get its real load.
+    /// Resets the time that a member has been healthy. Used when it gets its real load, for example after a promotion.
     pub(super) fn restart_clocks(&mut self, member: MemberId) {
         if let Some(tracked) = self.tracked.get_mut(&member) {
             (tracked.healthy, tracked.healthy_as_leader) = Default::default();
@@ -162,6 +162,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         why
     }
 
+    /// Begins to track each member that this run has started and that is now healthy.
     async fn track_new_processes(&mut self) {
         for start in self.chores.changed.starting.clone() {
             if self.progress.done.contains(&start)

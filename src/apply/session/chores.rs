@@ -1,4 +1,5 @@
-//! What a run does around a step, as one ordered list. Choosing a chore is pure; `Session::do_chore` performs it.
+//! The auxiliary tasks (chores) around a step, as one ordered list. Choosing one is pure; `Session::do_chore` performs
+//! it.
 //!
 //! ```text
 //! observe -> Run::next: the action is safe -> chores::next -> none is due -> act
@@ -30,10 +31,10 @@ use crate::plan::progress::Progress;
 use crate::plan::purpose::Purpose;
 use crate::topology::Hook;
 
-/// Work that is no step of the plan.
+/// An auxiliary task of a run that is not a step of the plan, such as a hook or a check.
 #[derive(Debug)]
 pub(super) enum Chore<'p> {
-    /// Deletes the record of the hook `install` for a host whose member has started since.
+    /// Deletes the record of the `install` hook for a host whose member has started since.
     ForgetInstall {
         host: String,
     },
@@ -56,7 +57,7 @@ pub(super) enum Chore<'p> {
     Prepare(Preparation),
     /// Ends a downgrade that this version does not report.
     EndUnseenDowngrade(&'p Step, Version),
-    /// Runs the hook `install`, and checks its result.
+    /// Runs the `install` hook, and checks its result.
     Install(&'p Step, LiveMember, Version),
     /// Ends the run.
     Refuse(Finding),
@@ -68,7 +69,7 @@ pub(super) enum Chore<'p> {
     CheckHost(&'p Step, LiveMember),
 }
 
-/// What the chores have done so far.
+/// The progress of a run's auxiliary tasks.
 #[derive(Debug, Default)]
 pub(super) struct ChoreState {
     /// The last action that the operator has allowed.
@@ -85,7 +86,7 @@ pub(super) struct ChoreState {
     pub watch_timer: WatchTimer,
 }
 
-/// Where a run stands when it asks for a chore.
+/// The point in a run at which an auxiliary task is chosen.
 #[derive(Clone, Copy)]
 pub(super) enum RunPhase<'a> {
     BeforeAction(&'a Action),
@@ -94,8 +95,8 @@ pub(super) enum RunPhase<'a> {
     Ended,
 }
 
-/// The next chore that is due. The hooks come last, so that a member is out
-/// of service for as short a time as possible.
+/// Returns the next auxiliary task that is due. The hooks come late in the list, so that a member is out of service for
+/// as short a time as possible.
 pub(super) fn next<'p>(
     progress: &Progress<'p>,
     state: &ChoreState,
@@ -128,6 +129,7 @@ pub(super) fn next<'p>(
         Moment::before_reboot,
         Moment::check_host,
     ];
+
     let action = if let RunPhase::BeforeAction(action) = phase { Some(action) } else { None };
     let gate = CanaryGate { progress, changed: &state.changed, steps_done, action };
     let has_ended = matches!(phase, RunPhase::Ended) || state.changed.failed.is_some();
@@ -136,18 +138,19 @@ pub(super) fn next<'p>(
     list.into_iter().find_map(|if_due| if_due(&moment))
 }
 
-/// All that decides whether a chore is due.
+/// The inputs that decide which auxiliary task is due. Each method listed in `next` returns its task only if it is due.
 struct Moment<'a, 'p> {
     plan: &'p Document,
     progress: &'a Progress<'p>,
     state: &'a ChoreState,
     action: Option<&'a Action>,
-    /// Absent once the outcome of the run is decided.
+    /// The canary checks, or `None` once the run has ended or a member has failed.
     gate: Option<CanaryGate<'a, 'p>>,
 }
 
 impl<'p> Moment<'_, 'p> {
-    /// A start by this run counts whatever version it shows, because no hook is running while this run holds the lock.
+    /// Picks an `install` record to delete because its member has started since. A start by this run counts with any
+    /// version, because no hook is running while this run holds the lock.
     fn forget_install(&self) -> Option<Chore<'p>> {
         let (host, _) = self.state.installs.records.0.iter().find(|(host, install)| {
             install.is_proven(&self.progress.seen) || self.has_started_on(host)
@@ -155,7 +158,10 @@ impl<'p> Moment<'_, 'p> {
         Some(Chore::ForgetInstall { host: host.clone() })
     }
 
-    /// Hooks know members by name. So `beforeStop` for a removed member may have drained the new one that has its name.
+    /// Picks a removed member whose out-of-service record can be deleted.
+    ///
+    /// A new member with the same name is first recorded as out of service: hooks know members by name, so `beforeStop`
+    /// may have drained it.
     fn forget_removed(&self) -> Option<Chore<'p>> {
         let (seen, out_of_service) = (&self.progress.seen, &self.state.hooks.out_of_service);
         let removed = *out_of_service.iter().find(|id| seen.member(**id).is_none())?;
@@ -172,7 +178,8 @@ impl<'p> Moment<'_, 'p> {
         self.gate.as_ref()?.untracked_member().cloned().map(Chore::Track)
     }
 
-    /// A learner accepts no writes, so it is checked once it votes.
+    /// Picks a tracked voter that still needs its write check. A learner accepts no writes, so it is checked once it
+    /// votes.
     fn check_writes(&self) -> Option<Chore<'p>> {
         let tracked = &self.gate.as_ref()?.changed.tracked;
         self.progress.seen.members.iter().find_map(|member| {
@@ -189,7 +196,8 @@ impl<'p> Moment<'_, 'p> {
         self.gate.as_ref()?.next_watch().map(Chore::Watch)
     }
 
-    /// The member of the next action stays out of service. So does one that has failed, or whose host may still go down.
+    /// Picks a member for which `afterStart` is due. Skips the member of the next action, a failed member, and one
+    /// whose host may still reboot.
     fn return_to_service(&self) -> Option<Chore<'p>> {
         let is_due = |member: &&LiveMember| {
             self.state.hooks.out_of_service.contains(&member.id)
@@ -207,12 +215,14 @@ impl<'p> Moment<'_, 'p> {
         self.state.api_servers.next_start(self.progress, done).map(Chore::StartApiServer)
     }
 
+    /// Refuses to add a member that `kubeadm join` must add.
     fn leave_to_kubeadm(&self) -> Option<Chore<'p>> {
         let add = self.action.filter(|action| matches!(action.op(), Op::AddLearner { .. }))?;
         self.state.api_servers.known.left_to_kubeadm.get(&add.member).cloned().map(Chore::Refuse)
     }
 
-    /// The repair of a member that does not serve waits for nothing.
+    /// Requests a wait for the API servers before a member goes down or leadership moves. The repair of a member that
+    /// is not serving does not wait.
     fn await_api_servers(&self) -> Option<Chore<'p>> {
         let (action, state) = (self.action?, &self.state.api_servers);
         let is_due = !state.known.api_servers.is_empty()
@@ -230,7 +240,8 @@ impl<'p> Moment<'_, 'p> {
         is_due.then_some(Chore::StopApiServers)
     }
 
-    /// A run calls the hook `install` only after the conversion, so the record of that call is proof too.
+    /// Refuses to downgrade a member that may not have converted its data. A record of the `install` hook also proves
+    /// the conversion, because a run calls that hook only afterwards.
     fn refuse_unconverted(&self) -> Option<Chore<'p>> {
         let (step, member) = self.step()?;
         if self.state.installs.records.of(member).is_some() {
@@ -245,7 +256,8 @@ impl<'p> Moment<'_, 'p> {
         (self.state.allowed.as_ref() != Some(action)).then(|| Chore::Pause(action.clone()))
     }
 
-    /// etcd 3.5 does not report a downgrade, so the step that cancels it seems done. But no member could join.
+    /// Requests the end of a downgrade in a recovered cluster, where it would keep members from joining. etcd 3.5 does
+    /// not report a downgrade, so the step that cancels it seems done.
     fn end_unseen_downgrade(&self) -> Option<Chore<'p>> {
         let step = self.plan.steps.iter().find(|step| step.op() == Op::CancelDowngrade)?;
         let newest = self.progress.seen.members.iter().filter_map(|member| member.version).max()?;
@@ -302,7 +314,8 @@ impl<'p> Moment<'_, 'p> {
         is_due.then(|| Chore::RunHook(Hook::BeforeStop, step, member.clone()))
     }
 
-    /// An earlier request may yet take the host down, which must not happen in the middle of an update.
+    /// Requests the `beforeReboot` hook, unless the reboot was already requested: the host could then go down in the
+    /// middle of an update.
     fn before_reboot(&self) -> Option<Chore<'p>> {
         let (step, member) = self.reboot()?;
         let is_due = self.has_yet_to_call(Hook::BeforeReboot, member)
@@ -317,12 +330,12 @@ impl<'p> Moment<'_, 'p> {
         is_due.then(|| Chore::CheckHost(step, member.clone()))
     }
 
-    /// The step of the next action, if it is one.
+    /// Returns the step of the next action, or `None` if that action is not in the plan.
     fn planned(&self) -> Option<&'p Step> {
         self.plan.steps.iter().find(|step| Some(&step.action) == self.action)
     }
 
-    /// The same with its member, if that is listed.
+    /// Returns the step of the next action together with its member, if the cluster lists that member.
     fn step(&self) -> Option<(&'p Step, &LiveMember)> {
         self.planned().zip(self.progress.member(self.action?))
     }
@@ -336,6 +349,7 @@ impl<'p> Moment<'_, 'p> {
             && !self.state.hooks.called.contains(&(hook, member.id))
     }
 
+    /// Whether this run has started a member on `host` that is now healthy.
     fn has_started_on(&self, host: &str) -> bool {
         let mut actions = self.progress.done.iter();
         actions.any(|action| {

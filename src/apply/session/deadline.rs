@@ -1,4 +1,4 @@
-//! What ends the wait for work that has no time limit of its own: `--timeout`, and a second Ctrl-C.
+//! Aborts work that has no time limit of its own, on `--timeout` or a second Ctrl-C.
 
 use std::fmt::Display;
 use std::future::pending;
@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::backend::Clock;
 use crate::base::finding::Finding;
 
-/// How long an action may take that begins after the deadline.
+/// The time limit for an action that begins after the deadline, to undo a failed step.
 const TO_UNDO: Duration = Duration::from_secs(60);
 
 /// When `--timeout` runs out, if it is set.
@@ -29,6 +29,7 @@ impl Deadline {
         Some(self.0?.saturating_sub(clock.now()))
     }
 
+    /// Waits until the deadline, or forever if there is none.
     pub(crate) async fn passed(self, clock: &impl Clock) {
         match self.time_left(clock) {
             Some(left) => clock.sleep(left).await,
@@ -37,7 +38,7 @@ impl Deadline {
     }
 }
 
-/// What ends a run, or one of its waits, early.
+/// The timeouts and the interrupt signal of a run.
 #[derive(Clone)]
 pub(super) struct RunLimits {
     pub step_timeout: Duration,
@@ -47,7 +48,7 @@ pub(super) struct RunLimits {
 }
 
 impl RunLimits {
-    /// After a second Ctrl-C, the run does nothing more, not even to clean up.
+    /// Whether Ctrl-C was pressed twice. The run then does nothing more, not even to clean up.
     pub(super) fn is_aborted(&self) -> bool {
         *self.interrupts.borrow() > 1
     }
@@ -64,6 +65,7 @@ impl RunLimits {
         let has_passed = self.deadline.time_left(clock) == Some(Duration::ZERO);
         let deadline =
             if has_passed { Deadline::after(Some(TO_UNDO), clock) } else { self.deadline };
+
         let how = tokio::select! {
             biased;
             () = deadline.passed(clock) => "has reached `--timeout`",

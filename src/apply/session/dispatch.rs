@@ -1,4 +1,4 @@
-//! Sends each action and each chore to the code that performs it.
+//! Dispatches each action and each auxiliary task to the code that performs it.
 
 use super::Session;
 use super::chores::{self, Chore, RunPhase};
@@ -15,7 +15,7 @@ impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
         chores::next(&self.progress, &self.chores, self.history.steps_done, phase)
     }
 
-    /// Does chores until one of them outdates the last observation, or none is left.
+    /// Performs auxiliary tasks until one of them outdates the last observation, or none is left.
     pub(super) async fn do_chores(&mut self, phase: RunPhase<'_>) -> Result<AfterChores, Finding> {
         while let Some(chore) = self.next_chore(phase) {
             let after = Box::pin(self.do_chore(chore)).await?;
@@ -27,7 +27,7 @@ impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
         Ok(AfterChores::Ready)
     }
 
-    /// Does a chore, and returns whether the last observation still counts.
+    /// Performs an auxiliary task, and returns whether the cluster must be observed again.
     pub(super) async fn do_chore(&mut self, chore: Chore<'_>) -> Result<AfterChores, Finding> {
         match chore {
             Chore::ForgetInstall { host } => self.forget_install(&host).await,
@@ -108,7 +108,7 @@ impl<'p, B: Backend, O: Operator + Send> Session<'p, B, O> {
         }
     }
 
-    /// Sends a call to the cluster as it was last seen.
+    /// Sends a call to the cluster, using the last observation to find its members.
     pub(super) async fn call(&mut self, action: &Action, call: Call<'_>) -> Result<(), Finding> {
         self.etcd.call(action, call, &self.progress.seen).await
     }

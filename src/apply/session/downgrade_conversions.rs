@@ -14,6 +14,8 @@ use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 pub(super) struct Conversions(pub BTreeSet<MemberId>);
 
 impl Conversions {
+    /// Records the answering members as converted once the cluster version has dropped. Clears the set after the
+    /// downgrade.
     pub(super) fn note(&mut self, seen: &Observation) {
         if seen.version.and_then(|cluster| downgraded_from(cluster, seen)).is_some() {
             let answering = seen.members.iter().filter(|member| member.version.is_some());
@@ -35,6 +37,7 @@ impl Conversions {
         if member.version.is_some() || member.name.is_none() || self.0.contains(&member.id) {
             return None;
         }
+
         let message =
             format!("{member} is down, and may not have converted its data for etcd {older}");
         let go_on =

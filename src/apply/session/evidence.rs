@@ -1,4 +1,4 @@
-//! The evidence that each observation of a run carries, and when it is gathered again. The rule book judges it.
+//! The evidence that each observation of a run carries, and when it is gathered again. The safety rules judge it.
 //!
 //! Hashes are compared only before some steps, as a preparation: `plan/preparation.rs`.
 
@@ -29,7 +29,7 @@ pub(super) struct GatheredEvidence {
     for_start: Option<Dated<StartEvidence>>,
 }
 
-/// What the rule book needs before a step starts a member.
+/// The evidence that the safety rules need before a step starts a member.
 #[derive(Debug)]
 struct StartEvidence {
     action: Action,
@@ -37,7 +37,7 @@ struct StartEvidence {
     features: Features,
 }
 
-/// Which parts of that evidence an action needs.
+/// Which evidence must be gathered before an action starts a member.
 #[derive(Debug)]
 pub(super) struct StartQuestions {
     action: Action,
@@ -45,7 +45,8 @@ pub(super) struct StartQuestions {
     upgrade: Option<Version>,
 }
 
-/// Evidence is valid for a limited time, and only until a member joins, leaves, restarts or is promoted.
+/// Evidence with the time and the healthy members' processes when it was gathered. It expires after a while, or when a
+/// member joins, leaves, restarts or is promoted.
 #[derive(Debug)]
 struct Dated<T> {
     value: T,
@@ -68,8 +69,8 @@ impl GatheredEvidence {
         self.for_start.as_ref().map(|start| start.value.features).unwrap_or_default()
     }
 
-    /// What has yet to be gathered for an action. Certificates may have expired, and clients may have written v2 keys,
-    /// since the plan was made.
+    /// Returns which evidence must still be gathered for an action. Certificates may have expired, and clients may have
+    /// written v2 keys, since the plan was made.
     pub(super) fn open_questions(
         &self,
         progress: &Progress<'_>,
@@ -78,6 +79,7 @@ impl GatheredEvidence {
         if self.for_start.as_ref().is_some_and(|start| start.value.action == *action) {
             return None;
         }
+
         let needs_certificates = action.op().restarts() && progress.seen.has_tls_peers();
         let mut versions = progress.seen.members.iter().filter_map(|member| member.version);
         let started = action.op().started_version(progress.plan.topology.cluster.version);
@@ -89,7 +91,8 @@ impl GatheredEvidence {
         })
     }
 
-    /// An action may change certificates and versions without a new start time that would show it.
+    /// Discards the evidence for a start. An action may change certificates and versions without a new start time that
+    /// would show it.
     pub(super) fn forget_start(&mut self) {
         self.for_start = None;
     }
@@ -130,6 +133,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if data.is_some_and(|data| data.is_current(COMPARISON_LASTS, seen, cluster.now())) {
             return;
         }
+
         let before = self.chores.evidence.comparison();
         // A difference that only the hashes revealed would be missed by a comparison of revisions.
         let now = if before.groups.is_empty() {
@@ -137,10 +141,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         } else {
             cluster.verify(seen).await.comparison
         };
-        // A member that misses one comparison has not been cured by that.
+
+        // Keep a known divergence: the diverged member may only have missed this comparison.
         if now.groups.is_empty() && self.plan.unplanned_divergence(&before).is_some() {
             return self.keep_comparison(before);
         }
+
         for why in now.unchecked.iter().filter(|why| !before.unchecked.contains(why)) {
             self.show(format!("the members' data was not compared in full: {}", why.as_str()));
         }
@@ -160,6 +166,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Some(version) = questions.upgrade {
             features = cluster.features(seen, version).await;
         }
+
         let answers = StartEvidence { action: questions.action, certificates, features };
         self.chores.evidence.for_start = Some(Dated::new(answers, seen, cluster.now()));
     }

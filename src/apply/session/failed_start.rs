@@ -18,13 +18,14 @@ use crate::plan::start_obstacles::Cause;
 /// The pause between two probes of a member that shows no sign of life.
 const INTERVAL: Duration = Duration::from_secs(3);
 
-/// For this many probes, a supervisor may try again after an exit whose cause is unknown.
+/// How many probes may find an exit without a clear cause while a supervisor retries, before the start counts as
+/// failed.
 const PATIENCE: u32 = 6;
 
 /// The last start that the driver has performed.
 pub(super) struct LastStarted {
     job: Job,
-    /// Absent once the run has gone on to its next action.
+    /// When to probe the host next, or `None` once the run has continued with its next action.
     next_probe: Option<Duration>,
     shows_life: bool,
     exits_seen: u32,
@@ -36,7 +37,8 @@ impl LastStarted {
         Self { job, next_probe: Some(now + INTERVAL), shows_life: false, exits_seen: 0, exit: None }
     }
 
-    /// A member that serves is still watched: on a full disk, etcd serves until it first writes to its database.
+    /// Updates the member's signs of life from an observation. A member that serves is still watched: on a full disk,
+    /// etcd serves until it first writes to its database.
     fn note(&mut self, live: Option<&LiveMember>) {
         let serves = live.is_some_and(|live| live.health == Health::Healthy);
         self.shows_life =
@@ -50,22 +52,26 @@ impl LastStarted {
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// Why the member has exited. A start that is only slow still has its process.
+    /// Returns an error with the cause if the member that was started last has exited. A start that is only slow still
+    /// has its process.
     pub(super) async fn detect_exit(&mut self) -> Option<Finding> {
         let start = self.history.last_start.as_ref()?;
         if !start.needs_probe(self.now()) {
             return start.next_probe.and(start.exit.clone());
         }
+
         let found = self.fault_of(&start.job).await.filter(|(fault, _)| !fault.runs);
         let next_probe = Some(self.now() + INTERVAL);
         let start = self.history.last_start.as_mut()?;
         start.next_probe = next_probe;
+
         let (fault, last) = found?;
         start.exits_seen += 1;
         let may_pass = matches!(fault.cause, Cause::Unknown | Cause::Killed | Cause::Stopped);
         if last.is_retried && may_pass && start.exits_seen < PATIENCE {
             return None;
         }
+
         let member = &start.job.member;
         let mut exit = Finding::error("E0529", format!("{member} exited after starting"));
         let help = if fault.needs_replacement() && !start.job.is_new() {
@@ -78,16 +84,19 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         explain(&mut exit, fault, &start.job);
         let mut exit = exit.help(help);
         self.plan.check_advice(&self.progress.seen, std::slice::from_mut(&mut exit));
+
         start.exit = Some(exit);
         start.exit.clone()
     }
 
-    /// Asks only while the run waits for nothing else from the member that the current step has started again.
+    /// Whether all peers have connected to the existing member that the current step started. Asks the host only once
+    /// that member is healthy.
     pub(super) async fn peers_have_connected(&self) -> bool {
         let Some((start, live)) = self.history.last_start.as_ref().zip(self.started_member())
         else {
             return false;
         };
+
         let is_current =
             start.next_probe.is_some() && start.job.step == Some(self.history.steps_done + 1);
         let has_peers = is_current
@@ -119,6 +128,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let Some(start) = self.history.last_start.as_ref().filter(|it| it.exit.is_none()) else {
             return;
         };
+
         let was_healthy = self.started_member().is_some_and(|live| live.health == Health::Healthy);
         // After these failures, the last observation may be older than the start.
         let serves = was_healthy && ![code::NO_ANSWER, code::NO_PROCESS].contains(&&*failure.code);
@@ -127,6 +137,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             return;
         }
+
         if let Some((fault, _)) = self.fault_of(&start.job).await {
             // The hints of a timeout are guesses, which a diagnosis replaces.
             if failure.code == code::NO_EFFECT_YET
@@ -145,6 +156,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.progress.seen.members.iter().find(|live| self.plan.name(live) == start.job.member)
     }
 
+    /// Diagnoses a started member from its host's report.
     async fn fault_of(&self, start: &Job) -> Option<(Fault, LastStart)> {
         let live = &self.progress.seen;
         let report = self.backend.hosts().report(start, live).await?;
@@ -154,13 +166,17 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Some((member.fault(), last_start.clone()))
     }
 
-    /// A new member that has bootstrapped its own cluster waits for a leader forever. It answers no client, but its peer port reports its cluster id.
+    /// Returns an error if the new member that was just started belongs to a different cluster.
+    ///
+    /// A member that bootstrapped its own cluster waits for a leader forever. It answers no client, but its peer port
+    /// reports its cluster id.
     pub(super) async fn detect_foreign_cluster(&mut self) -> Option<Finding> {
         let (plan, seen) = (self.plan, &self.progress.seen);
         let start = self.progress.done.last().filter(|action| action.op().starts())?;
         let is_waited_for = |member: &&LiveMember| {
             member.health == Health::Unstarted && plan.name(member) == start.member
         };
+
         let url = seen.members.iter().find(is_waited_for)?.peer_urls.first()?;
         let other = self.etcd.cluster_at_peer_url(url).await.filter(|id| *id != seen.cluster_id)?;
         let message = format!("the etcd that runs as {} belongs to another cluster", start.member);
@@ -172,6 +188,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 }
 
+/// Adds a fault's cause, repairs and evidence to a failure.
 fn explain(failure: &mut Finding, fault: Fault, start: &Job) {
     if fault.cause != Cause::Unknown {
         failure.details.push(fault.headline(std::slice::from_ref(&start.member)).into());

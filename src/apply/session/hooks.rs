@@ -19,7 +19,7 @@ use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Hook;
 
-/// What a run knows about its hooks.
+/// The hooks that a run has called, and those still due.
 #[derive(Debug, Default)]
 pub(super) struct HookState {
     /// The hooks that this run has called for each member. `afterStart` and `beforeStop` undo each other.
@@ -34,6 +34,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let step = plan.steps_with(Hook::AfterStart).find(|step| step.action.member == name);
         self.call_hook(Hook::AfterStart, step, member).await?;
         self.chores.changed.restart_clocks(member.id);
+
         Box::pin(self.confirm_lock()).await?;
         self.check_is_not_overtaken().await?;
         self.chores.hooks.called.remove(&(Hook::BeforeStop, member.id));
@@ -46,13 +47,15 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         out_of_service::delete(&*self.etcd, &self.progress.seen, member).await;
     }
 
-    /// However a run ends, it leaves no member out of service that could serve, and names what is left to do.
+    /// Finishes the hooks after any run, even a failed one: returns members to service where possible, and reports what
+    /// is left to do.
     pub(super) async fn end_hooks(&mut self, failure: Option<&mut Finding>) -> Result<(), Finding> {
         let has_after_start = self.plan.hooks().program(Hook::AfterStart).is_some();
         let has_last_chore = failure.is_none() && self.has_last_chore();
         if !has_after_start && self.chores.installs.records.0.is_empty() && !has_last_chore {
             return Ok(());
         }
+
         self.wait_for_renewal().await;
         // Without the lock, another apply may be working on that member by now.
         let may_act = !self.lock.may_be_lost() && !self.limits.is_aborted();
@@ -62,6 +65,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.operator
                 .show(Event::Look(self.history.steps_done, Some(self.progress.seen.standing())));
         }
+
         // No lock is renewed without a leader, but no other apply can take it either.
         let may_put_back =
             !self.limits.is_aborted() && (may_act || self.progress.seen.leader.is_none());
@@ -69,11 +73,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if may_put_back && let Some(failure) = failure {
             self.put_back_after_failed_start(failure).await;
         }
+
         let returned = if is_seen { self.do_last_chores().await } else { Ok(()) };
         self.name_untried_installs();
         let overdue = self.name_out_of_service();
         returned?;
-        // Every step may be done, but then the run is not.
+
+        // The run is incomplete while `afterStart` is overdue, even if every step is done.
         if is_complete && let Some(member) = overdue {
             let message = format!("the `afterStart` hook has not run for {member}");
             return Err(
@@ -83,7 +89,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// Names the members that stay out of service. Returns one of them that could serve, or whose hook the plan has shown.
+    /// Reports the members that stay out of service. Returns one that could serve, or for which the plan shows
+    /// `afterStart`.
     fn name_out_of_service(&mut self) -> Option<LiveMember> {
         let seen = &self.progress.seen;
         let left = || self.chores.hooks.out_of_service.iter().filter_map(|id| seen.member(*id));
@@ -93,6 +100,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             );
             self.operator.show(Event::Output(&line.into()));
         }
+
         let is_planned = |member: &LiveMember| {
             self.plan
                 .steps_with(Hook::AfterStart)
@@ -101,17 +109,20 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         left().find(|member| self.plan.is_fit_for_service(member) || is_planned(member)).cloned()
     }
 
-    /// An alarm prevents the record, and must not prevent its own remedy.
+    /// Records that `afterStart` is due for a member. If the cluster cannot store the record, this machine does, so
+    /// that an alarm does not block its own remedy.
     pub(super) async fn record_out_of_service(
         &mut self,
         member: &LiveMember,
     ) -> Result<(), Finding> {
         self.chores.hooks.out_of_service.insert(member.id);
         self.chores.hooks.called.remove(&(Hook::AfterStart, member.id));
+
         // Without a leader, the write would fail.
         if self.progress.seen.leader.is_none() {
             return out_of_service::defer(&*self.etcd, &self.progress.seen, member.id);
         }
+
         let Err(why) = out_of_service::write(&*self.etcd, member.id).await else { return Ok(()) };
         Box::pin(self.confirm_lock()).await?;
         out_of_service::defer(&*self.etcd, &self.progress.seen, member.id)?;
@@ -132,7 +143,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.run_hook(&HookCall { hook, version: None, start }, member).await
     }
 
-    /// `install` changes a host, so the run is recorded first: older plans are stale from then on.
+    /// Runs a hook, and shows its output. `install` changes a host, so the run is recorded first: older plans are stale
+    /// from then on.
     pub(super) async fn run_hook(
         &mut self,
         call: &HookCall,
@@ -145,11 +157,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if hook == Hook::Install {
             self.record_intent().await?;
         }
+
         Box::pin(self.confirm_lock()).await?;
         let line = Text::from(format!("running the `{hook}` hook for {member}"));
         self.backend.write_journal(JournalLine::Remark(line.as_str()))?;
         self.operator.show(Event::Output(&line));
         self.history.has_acted = true;
+
         let say = &mut |line: Text| self.operator.show(Event::Output(&line));
         let running = self.backend.hosts().run_hook(self.plan, call, self.limits.step_timeout, say);
         let ended = self.limits.clone().unless_aborted(line.as_str(), running, &*self.etcd).await;

@@ -1,4 +1,4 @@
-//! A step on a machine: by the driver, or by a person with a script.
+//! Performs a step on a host, through the driver or by showing a script to the operator.
 
 use std::time::Duration;
 
@@ -31,12 +31,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.show_and_journal(format!("{live} {why}"))?;
             job.task = HostTask::PutAside { at: at.clone(), cluster: self.plan.base.cluster_id };
         }
+
         self.record_outage(action).await?;
         if matches!(action.op(), Op::MoveData { .. })
             && self.plan.streamed_move(&action.member).is_some()
         {
             return self.move_data(&job).await;
         }
+
         let Some(script) = self.backend.hosts().by_hand(&job) else {
             let began = self.now();
             let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
@@ -44,10 +46,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             if !job.starts() {
                 return Ok(());
             }
+
             self.history.last_start = Some(LastStarted::new(job.clone(), self.now()));
             Box::pin(self.restart_if_stalled(&job, began)).await?;
             return self.await_settings(&job).await;
         };
+
         self.note(Event::Script(&script))?;
         // The cluster shows a new process, but not whether the script started it or it was restarted after a crash.
         let is_shown = self.progress.shows(action);
@@ -61,6 +65,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             ));
             return Ok(());
         }
+
         Err(Finding::error("E0426", format!("{} has to be done manually", action.doing()))
             .detail("the cluster cannot show whether this step is done")
             .help(format!("run the script above on `{}`", script.host))
@@ -76,7 +81,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         is_kept.then_some("did not answer, so its data is renamed instead of deleted")
     }
 
-    /// A start counts only once its process is seen with the file's settings.
+    /// Waits until the started process is seen with the file's settings. Only then does the start count as successful.
     async fn await_settings(&mut self, start: &Job) -> Result<(), Finding> {
         let began = self.now();
         loop {
@@ -88,6 +93,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 }
                 checked => return checked,
             };
+
             if let Some(exit) = self.detect_exit().await {
                 return Err(exit);
             }
@@ -96,6 +102,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 let waited = format!("waited for {}", TimeSpan(self.limits.step_timeout));
                 return Err(missing.into_error().detail(waited));
             }
+
             self.operator.show(Event::Wait(&[missing]));
             self.rest(PROBE_INTERVAL).await;
         }

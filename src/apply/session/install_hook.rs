@@ -1,10 +1,10 @@
-//! How a run calls the hook `install`. `plan/install_hook.rs` says when it is due.
+//! How a run calls the `install` hook. `plan/install_hook.rs` says when it is due.
 //!
 //! ```text
 //! record it -> install -> check the host -> … the step … -> the member runs that version -> delete the record
 //! ```
 //!
-//! The hook may restart etcd. It runs only once the rule book has allowed its step, so leadership has moved by then.
+//! The hook may restart etcd. It runs only once the safety rules allow its step, so leadership has moved by then.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Hook;
 
-/// What a run knows about the hook `install`.
+/// The calls of the `install` hook by this run and by earlier ones.
 #[derive(Debug, Default)]
 pub(super) struct InstallState {
     /// The records in the cluster, and the calls of this run that could not be recorded.
@@ -52,10 +52,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let Some(job) = Job::for_step(self.plan, step, &self.progress.seen) else { return Ok(()) };
         let at = &Occasion { step, member, job };
         self.record_install(version, at).await?;
+
         let installed = match self.call_install(version, at).await {
             Ok(()) => self.backend.hosts().check_installed(&at.job).await,
             failed => failed,
         };
+
         let Err(failure) = installed else { return Ok(()) };
         if let Some(newer) = self.plan.version_to_put_back(step)
             && !self.limits.is_aborted()
@@ -67,8 +69,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         })))
     }
 
-    /// After a downgrade has failed: puts the newer etcd back for a member that has not come up with the older one. Only
-    /// some drivers can try its flags before the restart.
+    /// Reinstalls the newer etcd for a member that failed to start with the older one in a downgrade. Only some drivers
+    /// can test the older etcd's flags before the restart.
     pub(super) async fn put_back_after_failed_start(&mut self, failure: &mut Finding) {
         let (plan, seen) = (self.plan, self.progress.seen.clone());
         let is_untried = |step: &&Step| {
@@ -79,6 +81,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 && install
                     .is_some_and(|install| Some(install.version) == plan.version_to_install(step))
         };
+
         let Some(step) = plan.steps.iter().find(is_untried) else { return };
         if let Some(member) = self.progress.member(&step.action).cloned()
             && member.endpoint.is_none()
@@ -96,7 +99,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         installs::delete(&*self.etcd, host).await;
     }
 
-    /// However a run ends, it names each member that may be unable to start again, unless its plan has done so.
+    /// Reports each member that may be unable to start after the `install` hook, unless the plan already warned about
+    /// it.
     pub(super) fn name_untried_installs(&mut self) {
         let seen = &self.progress.seen;
         let warnings = self.chores.installs.records.unproven(seen).warnings(&seen.members);
@@ -107,12 +111,16 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// The version of a member that is down counts as unknown anyway, and an alarm must not block its repair.
+    /// Records in the cluster that the `install` hook runs on a host.
+    ///
+    /// A failed write is ignored if a record exists, or if the member is down: its version counts as unknown anyway,
+    /// and an alarm must not block its repair.
     async fn record_install(&mut self, version: Version, at: &Occasion<'_>) -> Result<(), Finding> {
         let Occasion { member, job, .. } = at;
         let (host, install) = (&job.place().host, Install::new(version, member));
         let is_marked =
             self.chores.installs.records.unproven(&self.progress.seen).of(member).is_some();
+
         if let Err(why) = installs::write(&*self.etcd, host, install).await
             && member.health.may_run()
             && !is_marked
@@ -129,6 +137,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 )
                 .help("run the same command again"));
         }
+
         self.chores.installs.records.0.insert(host.clone(), install);
         Ok(())
     }

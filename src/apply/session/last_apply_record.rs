@@ -26,23 +26,23 @@ use crate::topology::Hook;
 #[derive(Default)]
 pub(super) struct RecordState {
     pub status: Record,
-    /// What the observation had of the record when this run last read it.
+    /// The observation's `last_apply` when this run last read the record.
     read: Option<LastApply>,
-    /// The interrupted changes of which this plan is the rest.
+    /// The interrupted changes that this plan continues.
     continued: Vec<Scope>,
     pub settings: SettingsState,
     /// The unfinished change that an outage interrupted, if this run only brings the quorum back.
     suspended: Option<Intent>,
     /// The last change before this run.
     pub earlier_change: Option<LastChange>,
-    /// The members that this run has begun to start, and those of them that the record has.
+    /// The members that this run has begun to start. `stored_started` holds those already written to the record.
     pub started: BTreeSet<MemberId>,
     stored_started: BTreeSet<MemberId>,
-    /// Whether the operator was told that the record waits on this machine.
+    /// Whether the operator was told that the record is queued on this machine.
     was_deferred: bool,
 }
 
-/// What that record says about this run's change.
+/// How the cluster's record of the last apply relates to this run's change.
 #[derive(Default, PartialEq)]
 pub(super) enum Record {
     #[default]
@@ -63,7 +63,8 @@ pub(super) enum Record {
 }
 
 impl RecordState {
-    /// Without a quorum, the run may have read an outdated record, and has had no lock to keep it so.
+    /// Whether the record must be read, for the first time or again. Without a quorum, the run may have read an
+    /// outdated record, and had no lock to keep it from changing.
     pub(super) fn must_be_read(&self, seen: &Observation) -> bool {
         let is_newer = seen.last_apply.is_some() && seen.last_apply != self.read;
         self.status == Record::Unread || (self.status == Record::Other && is_newer)
@@ -71,12 +72,14 @@ impl RecordState {
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// Takes over what an earlier run of the same change has recorded.
+    /// Reads the records of earlier runs from the cluster, and inherits the progress of an interrupted run of this
+    /// change.
     pub(super) async fn read_intent(&mut self, seen: &Observation) -> Result<(), Finding> {
         if self.plan.hooks().program(Hook::AfterStart).is_some() {
             self.chores.hooks.out_of_service.extend(out_of_service::read(&*self.etcd, seen).await);
         }
         self.chores.installs.records = installs::read(&*self.etcd, seen).await.unwrap_or_default();
+
         let (earlier, own) =
             (last_apply::intent(&*self.etcd, seen).await?, self.plan.intent(Restarted::default()));
         let mut continues_reboots = false;
@@ -89,6 +92,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.progress.inherit(earlier, seen);
             self.chores.prepared.hashed.clone_from(&earlier.hashed);
         }
+
         self.chores.conversions.0.extend(earlier.iter().flat_map(|intent| &intent.converted));
         // Another file or kind of plan may be the repair of an API server, and must not wait for it.
         if let Some(earlier) = &earlier
@@ -97,20 +101,24 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             self.chores.api_servers.were_ready.extend(earlier.ready_api_servers.iter().cloned());
         }
+
         let scope = self.plan.scope();
         let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
+
         self.read_settings(seen).await;
         self.record.read.clone_from(&seen.last_apply);
         self.record.earlier_change =
             last_apply::change(&*self.etcd, seen).await.unwrap_or_default();
         self.inherit_changed_members(earlier.as_ref(), &own, seen);
+
         let changes_no_member =
             own.is_upkeep() || (own.steps.is_empty() && self.plan.leaves_earlier_work());
         if changes_no_member && earlier.as_ref().is_some_and(|intent| !intent.is_upkeep()) {
             self.record.status = Record::Kept;
             return Ok(());
         }
+
         let needs_intent = |op: Op<'_>| op.changes_members() || matches!(op, Op::MoveData { .. });
         let only_starts = self.plan.is_recovery()
             && !self.plan.has_step(|op| op.replaces_cluster() || needs_intent(op));
@@ -119,6 +127,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 || self.leaves_restarts_of(intent, seen);
             only_starts && has_work_left
         });
+
         // The start of an only voter is all that was left of its restart.
         let is_restart = |it: &Intent| it.steps.last().is_some_and(|it| it.op().restarts());
         let ends_restart = only_starts && seen.members.len() == 1 && earlier.iter().any(is_restart);
@@ -164,7 +173,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// The restarts that a retry may skip. It repeats that of a failed member, to pick up a fix on the host.
+    /// Returns the restarts that a retry may skip. A failed member is restarted again, to pick up a fix on its host.
     fn successful_restarts(&self) -> Restarted {
         let mut restarts = self.progress.restarts.done();
         for member in &self.progress.seen.members {
@@ -175,7 +184,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         restarts
     }
 
-    /// Records this change before it is acted on. Without a leader, the write would fail.
+    /// Records this change in the cluster before it is acted on. Skips the write without a leader, because it would
+    /// fail.
     pub(super) async fn record_intent(&mut self) -> Result<(), Finding> {
         self.confirm_starts();
         let hashed = self.chores.prepared.hashed.clone();
@@ -188,6 +198,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             replace: self.flags.replace.clone(),
             ..self.plan.intent(self.successful_restarts())
         };
+
         let written = Record::Written(intent.clone().into());
         let is_stored = self.record.status == written
             && self.record.settings.is_stored()
@@ -199,6 +210,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             return Ok(());
         }
+
         match self.write_record(ApplyState::Begun(Some(&intent))).await {
             Ok(()) => {
                 self.record.status = written;
@@ -231,12 +243,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// Records that the change is finished or, for the next run, the last restart. Fails only if the record may now belong
-    /// to another apply: what this run has seen is then no longer known to be true.
+    /// Records that the change is finished or, for the next run, how far it got. Fails only if the record may now
+    /// belong to another apply, so that this run's observations may be outdated.
     pub(super) async fn record_end(&mut self, is_finished: bool) -> Result<(), Finding> {
         self.check_is_not_overtaken().await?;
         let has_lock = self.lock.lets_write();
         self.confirm_starts();
+
         // The run has acted only while there was no leader, so it has recorded nothing yet.
         let has_news = self.plan.purpose() == Purpose::Bootstrap
             || (!is_finished && self.plan.has_step(Op::replaces_cluster))
@@ -245,6 +258,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             && last_apply::has_noted_starts(&*self.etcd, &self.progress.seen);
         let is_overdue = self.progress.seen.leader.is_some()
             && ((self.history.has_acted && has_news) || has_started);
+
         let written = match self.record.status {
             Record::Other if is_overdue && is_finished => {
                 self.write_record(ApplyState::Finished(Some(outline(self.plan)))).await
@@ -262,6 +276,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             | Record::Unwritable
             | Record::Rejected => Ok(()),
         };
+
         match written {
             Err(lost) if lost.code == code::LOST_LOCK => return Err(lost),
             Err(finding) => self.say_unrecorded("the progress of this apply", &finding),
@@ -270,7 +285,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.confirm_lock().await
     }
 
-    /// Gives the cluster the records that have waited on this machine.
+    /// Writes the records that are queued on this machine to the cluster.
     pub(super) async fn flush_deferred(&mut self) {
         if self.lock.lets_write()
             && self.progress.seen.leader.is_some()
@@ -285,6 +300,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     async fn write_record(&mut self, state: ApplyState<'_>) -> Result<(), Finding> {
         // During an alarm, etcd cannot check the lock.
         Box::pin(self.confirm_lock()).await?;
+
         let is_finished = matches!(state, ApplyState::Finished(_));
         let (etcd, seen, record) = (&*self.etcd, &self.progress.seen, &self.record);
         let (settings, change) = (&record.settings.current, record.earlier_change.clone());
@@ -301,6 +317,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             );
             last_apply::write(etcd, &by, &self.plan.plan_id, seen, state, settings, change).await?
         };
+
         if written == Written::Deferred && !mem::replace(&mut self.record.was_deferred, true) {
             self.show("until the alarm is gone, only this machine has the record of this apply");
         }

@@ -12,7 +12,7 @@ use crate::plan::job::Job;
 use crate::plan::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// Performs the step `moveData` by streaming.
+    /// Performs the `moveData` step by streaming.
     pub(super) async fn move_data(&mut self, job: &Job) -> Result<(), Finding> {
         let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
         let moved = self.backend.hosts().move_data(job, &mut on_progress).await?;
@@ -21,7 +21,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// Before the only voter is stopped, records on its new host what the next run could not read from the cluster.
+    /// Saves the last observation on the only voter's new host before that voter is stopped. The next run could not
+    /// read it from the cluster.
     pub(super) async fn record_outage(&mut self, before: &Action) -> Result<(), Finding> {
         let (is_stop, seen) = (matches!(before.op(), Op::Stop { .. }), &self.progress.seen);
         if !is_stop || !moves_only_voter(self.plan) || seen.leader.is_none() {
@@ -30,7 +31,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.backend.hosts().record_outage(Some(&outage_record(self.plan, seen))).await
     }
 
-    /// If an earlier run has stopped the only voter, this run begins with the last observation of that run.
+    /// Loads the last observation of an earlier run, if that run stopped the only voter to move it.
     pub(super) async fn read_outage(&mut self) -> Result<(), Finding> {
         if !moves_only_voter(self.plan)
             || !self.etcd.look().await.is_err_and(|why| is_no_answer(&why))

@@ -21,10 +21,12 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             )
             .into());
         }
+
         if self.plan.purpose() == Purpose::Recovery && self.etcd.awaits_silence() {
             let message = "checking that the lost members send nothing to the survivors";
             return Err(Finding::not_yet(code::MAY_HAVE_QUORUM, message).into());
         }
+
         let cluster = self.progress.check_age(cluster)?;
         self.check_is_not_backed_out()?;
         Ok(cluster)
@@ -37,6 +39,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             if !self.lock.is_held() {
                 return Err(self.with_way_to_quorum(no_lock).await.into());
             }
+
             // The last action may have ended the quorum, without which no lock is renewed or taken. It may also have
             // given the members other URLs, which the renewal learns from an observation.
             let look = self.etcd.look().await;
@@ -46,12 +49,14 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             let cluster = self.progress.observe(look);
             return if self.can_lock() { Err(no_lock.into()) } else { cluster };
         }
+
         let look = self.etcd.look().await;
         if let Ok(seen) = &look
             && self.record.must_be_read(seen)
         {
             self.read_intent(seen).await?;
         }
+
         if let Ok(seen) = &look {
             self.chores.conversions.note(seen);
             self.history.members_at_start.get_or_insert_with(|| seen.members.clone());

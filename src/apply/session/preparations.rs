@@ -15,7 +15,7 @@ use crate::plan::job::Job;
 use crate::plan::preparation::Preparation;
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
+    /// Performs a preparation. A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
     pub(super) async fn prepare(&mut self, preparation: &Preparation) -> Result<(), Finding> {
         self.chores.prepared.mark_done(preparation);
         let (mut interrupts, deadline, clock) =
@@ -30,6 +30,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 Preparation::VerifyHashes(_) => self.verify_hashes().await,
             }
         };
+
         tokio::select! {
             biased;
             done = Box::pin(work) => done,
@@ -40,17 +41,20 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
+    /// Copies a member's data to its new host while the member is still running.
     async fn copy_ahead(&mut self, member: &Name) -> Result<(), Finding> {
         let step = self.plan.streamed_move(member);
         let Some(job) = step.and_then(|step| Job::for_step(self.plan, step, &self.progress.seen))
         else {
             return Ok(());
         };
+
         self.backend.write_journal(JournalLine::Remark(&format!(
             "copying the data of {member} to {}",
             job.place().host
         )))?;
         self.operator.show(Event::Wait(&[]));
+
         let mut on_progress = |progress: &CopyProgress| self.operator.show_copy(progress);
         let copied = self.backend.hosts().copy_ahead(&job, &mut on_progress).await;
         let aftermath = format!(
@@ -70,7 +74,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// The rule book judges the result at the next observation.
+    /// Compares the members' hashes and stores the result, which the safety rules judge at the next observation.
     async fn verify_hashes(&mut self) -> Result<(), Finding> {
         let seen = &self.progress.seen;
         let verified = self.etcd.verify(seen).await;

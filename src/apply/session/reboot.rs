@@ -32,12 +32,12 @@ use crate::plan::start_obstacles::would_change_version;
 /// The pause after a failed login to a host that is booting. A firewall may ban an address that tries too often.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What a run knows about its reboots.
+/// The progress of a run's reboots.
 #[derive(Debug, Default)]
 pub(super) struct RebootState {
-    /// What the intent is to say.
+    /// The current state of each reboot, to be written into the intent.
     pub record: Reboots,
-    /// What this run has last written into the intent.
+    /// The value of `record` that this run last wrote into the intent.
     pub stored: Reboots,
     /// The members whose hosts have passed the last check, each with the boot that was checked.
     pub checked: BTreeMap<MemberId, Option<BootId>>,
@@ -66,7 +66,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// Observes the cluster, and holds the run up while a host is rebooting or a member of the record is not healthy.
+    /// Observes the cluster. Returns *not yet* while a host is rebooting, or a member in the reboot record is
+    /// unhealthy.
     pub(super) async fn see_past_reboots(&mut self) -> Result<ClusterModel, Vec<Finding>> {
         let mut cluster = self.observe_with_lock().await?;
         for member in self.recorded_members() {
@@ -76,6 +77,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 cluster = self.observe_with_lock().await?;
             }
         }
+
         for member in self.recorded_members() {
             let health = cluster.members.get(&self.plan.name(&member)).map(|state| state.health);
             if let Some(health) = health.filter(|health| *health != Health::Healthy) {
@@ -85,7 +87,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(cluster)
     }
 
-    /// Checks a host after its hooks have run, and notes its boot.
+    /// Checks that a host can be rebooted, after its hooks have run, and stores its boot id.
     pub(super) async fn check_before_reboot(
         &mut self,
         step: &Step,
@@ -112,16 +114,19 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 format!("{} is not a step of this plan", action.doing()),
             ));
         };
+
         if !self.chores.reboots.record.has_begun(member.id) {
             self.record_request(&member).await?;
             self.confirm_lock().await?;
         }
+
         // Otherwise the host has booted, and the step waits for something else, such as the planned version.
         let Some(Reboot::Requested { boot, .. }) =
             self.chores.reboots.record.0.get(&member.id).cloned()
         else {
             return Ok(());
         };
+
         if self.plan.reboots_by_hand() {
             self.reboot_by_hand(&job).await?;
         } else {
@@ -142,15 +147,17 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 });
             }
         }
+
         self.chores.reboots.accepted.insert(member.id);
         Ok(())
     }
 
-    /// Adds to the failure of a run whether it is the host that has not come back, or only its etcd.
+    /// Adds the state of each rebooting host to a failure, to show whether the host or only its etcd has not come back.
     pub(super) async fn add_state_of_host(&mut self, failure: &mut Finding) {
         if failure.code != code::NOT_BACK {
             return;
         }
+
         for member in self.recorded_members() {
             let Some(old) = self.boot_to_end(&member) else {
                 continue;
@@ -168,18 +175,20 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// Whether a requested reboot has happened. *Not yet*: it is under way, or may be.
+    /// Whether a requested reboot has happened. Returns *not yet* while it is under way, or may be.
     async fn has_just_booted(&mut self, member: &LiveMember) -> Result<bool, Finding> {
         let Some(Reboot::Requested { boot, started_at }) =
             self.chores.reboots.record.0.get(&member.id).cloned()
         else {
             return Ok(false);
         };
+
         let not_back = awaited(format!("{member} has not come back from its reboot"), member);
         let not_down = awaited(format!("the host of {member} has not gone down yet"), member);
         let is_accepted = self.chores.reboots.accepted.contains(&member.id);
         let is_dated = started_at.is_some() && member.started_at.is_some();
         let is_old = is_dated && is_same_start(started_at, member.started_at);
+
         // A login to a host that is down takes long to fail, so etcd is asked first.
         if member.endpoint.is_none() || (boot.is_none() && !is_dated) {
             return Err(not_back);
@@ -187,6 +196,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if is_old && is_accepted {
             return Err(not_down);
         }
+
         let has_booted = match self.backend.hosts().boot_id(&self.job_on_host_of(member)).await {
             Ok(now) => boot.zip(now).map_or(!is_old, |(old, now)| old != now),
             Err(why) => {
@@ -194,6 +204,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 return Err(not_back.detail(why.message.as_str()));
             }
         };
+
         if has_booted {
             self.show_and_journal(format!("the host of {member} is back"))?;
         }
@@ -205,6 +216,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         self.progress.done.extend(self.plan.reboot_of(member).map(|step| step.action.clone()));
     }
 
+    /// Checks that a member would come back from a reboot, and returns its host's boot id.
     async fn check_host(
         &self,
         step: &Step,
@@ -215,6 +227,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Some(refusal) = running.and_then(|(job, runs)| would_change_version(&job, runs)) {
             return Err(refusal);
         }
+
         let hosts = self.backend.hosts();
         hosts.check_reboots(&self.plan.with_reboots_of(|id| id == member.id)).await?;
         hosts.boot_id(&self.job_on_host_of(member)).await
@@ -225,6 +238,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if boot.is_none() && member.started_at.is_none() {
             return Err(no_start_time(member));
         }
+
         let request = Reboot::Requested { boot, started_at: member.started_at };
         self.chores.reboots.record.0.insert(member.id, request);
         let recorded = self.record_reboots().await;
@@ -255,12 +269,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         ))
     }
 
-    /// Whether the host no longer shows the boot that a request is to end.
+    /// Whether the host does not answer, or has a different boot id than when its reboot was requested.
     async fn may_have_gone_down(&self, member: &LiveMember) -> bool {
         let now = self.backend.hosts().boot_id(&self.job_on_host_of(member)).await;
         !now.is_ok_and(|now| now.zip(self.boot_to_end(member)).is_none_or(|(now, old)| now == *old))
     }
 
+    /// Returns the boot id that a member's host had when its pending reboot was requested.
     fn boot_to_end(&self, member: &LiveMember) -> Option<&BootId> {
         match self.chores.reboots.record.0.get(&member.id)? {
             Reboot::Requested { boot, .. } => boot.as_ref(),

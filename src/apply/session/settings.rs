@@ -1,4 +1,4 @@
-//! How a run keeps the record of the members' settings true. `last_apply_record.rs` writes it.
+//! Keeps the record of the members' settings up to date during a run. `last_apply_record.rs` writes it.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -19,14 +19,14 @@ use crate::plan::host_settings::reverts::cleanup_jobs;
 use crate::plan::job::Job;
 use crate::topology::MemberSpec;
 
-/// The record, as the cluster has it and as it should be.
+/// The record of the members' settings, both as stored in the cluster and with this run's updates.
 #[derive(Default)]
 pub(super) struct SettingsState {
     pub stored: SettingsRecord,
     pub current: SettingsRecord,
-    /// The originals of each member that this run has begun to start.
+    /// The original values of the settings of each member that this run has begun to start.
     originals: BTreeMap<Name, Values>,
-    /// The actions that another apply has followed, while this run had no lock yet.
+    /// The actions of this run after which another apply ran, before this run had the lock.
     overtaken: Vec<Action>,
 }
 
@@ -35,7 +35,7 @@ impl SettingsState {
         self.stored == self.current
     }
 
-    /// Records the originals of a start, and marks the settings that it changes as unknown.
+    /// Records the original values of a member's settings, and marks those that its start changes as unknown.
     fn begin_start(&mut self, id: MemberId, entry: &MemberSpec) {
         if let Some(originals) = self.originals.get(&entry.name) {
             self.current.add_originals(id, originals);
@@ -45,7 +45,8 @@ impl SettingsState {
 }
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// If the record cannot be read, the run goes on with the plan's copy or with none. That costs restarts at worst.
+    /// Reads the settings record from the cluster. If that fails, the run continues with the plan's copy or with none,
+    /// which costs extra restarts at worst.
     pub(super) async fn read_settings(&mut self, seen: &Observation) {
         let planned = || {
             let base = self.plan.settings_base().cloned().unwrap_or_default();
@@ -56,6 +57,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             }
         };
         let stored = last_apply::settings(&*self.etcd, seen).await.unwrap_or_else(|_| planned());
+
         // The survivor of a recovery in place keeps its ids, but may have missed the last writes of the record.
         let mut current = stored.clone();
         if self.plan.steps.iter().any(|step| step.op().replaces_cluster()) {
@@ -65,6 +67,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if let Some(checked) = self.backend.hosts().checked() {
             current.note_installer(&checked.sites);
         }
+
         let is_overtaken = seen.last_apply.as_ref().is_some_and(|last| {
             let is_later = match self.plan.new_cluster() {
                 Some(new) => new == seen.cluster_id && !stored.given.0.is_empty(),
@@ -73,6 +76,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             self.history.has_acted && is_later && last.plan_id.as_str() != self.plan.plan_id
         });
         let overtaken = if is_overtaken { self.progress.done.clone() } else { Vec::new() };
+
         let originals = mem::take(&mut self.record.settings.originals);
         self.record.settings = SettingsState { stored, current, originals, overtaken };
     }
@@ -103,7 +107,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         Ok(())
     }
 
-    /// Takes in the settings of each start that was performed, and then seen.
+    /// Updates the settings record for each start that was performed. The settings are confirmed once the step is seen
+    /// done.
     pub(super) fn confirm_starts(&mut self) {
         for step in &self.plan.steps {
             if self.progress.done.contains(&step.action)
@@ -128,7 +133,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// Cleans up the hosts whose dropped settings needed no start.
+    /// Removes the saved original values from hosts whose dropped settings needed no restart.
     pub(super) async fn forget_obsolete_originals(&mut self) {
         for job in cleanup_jobs(self.plan) {
             if self.progress.seen.members.iter().any(|it| self.plan.name(it) == job.member)
@@ -143,7 +148,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// A `start` leaves a process as it is. In an outage no member answers, so only its host can show that there was none.
+    /// Whether the member's current process is known to come from this start. A `start` leaves a running process alone.
+    /// In an outage no member answers, so only the host can show that none was running.
     fn has_made_the_process(&self, start: &Action) -> bool {
         let may_have_run = self.plan.is_recovery()
             && !start.op().restarts()
@@ -152,7 +158,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         !may_have_run && !self.record.settings.overtaken.contains(start)
     }
 
-    /// A file without the policy begins no record, but its starts must not leave a wrong one.
+    /// Returns the member that an action starts, if its settings are recorded. A file without `policy.syncSettings`
+    /// creates no record, but its starts must keep an existing one correct.
     fn recorded_member_started_by(&self, action: &Action) -> Option<MemberId> {
         let id = self.progress.member(action)?.id;
         let is_recorded = self.plan.settings_base().is_some()

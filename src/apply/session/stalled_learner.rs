@@ -16,18 +16,21 @@ use crate::base::url::Url;
 use crate::evidence::examination::Contact;
 use crate::plan::job::Job;
 
-/// A later restart could meet etcd's own next attempt. This counts from the beginning of the start's job, because the
+/// How long after a start a restart still helps.
+///
+/// A later one could collide with etcd's own retry. The time counts from the beginning of the start's job, because the
 /// restart's job takes as long to reach etcd.
 const WORTHWHILE: Duration = Duration::from_secs(5);
 
-/// The pause between two looks for the snapshot.
+/// The pause between two checks for the snapshot.
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// A learner that has not stalled serves this soon after it has installed its snapshot.
+/// How soon a learner must serve after installing its snapshot, or else it counts as stalled.
 const GRACE: Duration = Duration::from_millis(150);
 
 impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
-    /// Follows the job that has just started a member. A learner has no vote and no clients, so no hook is due.
+    /// Restarts a new learner if it stalls right after its start. A learner has no vote and no clients, so no hook is
+    /// due.
     pub(super) async fn restart_if_stalled(
         &mut self,
         start: &Job,
@@ -38,6 +41,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let (Some(step), Some(url), Some(learner)) = (step, url, &start.live) else {
             return Ok(());
         };
+
         let end = began + WORTHWHILE;
         let is_due = self.plan.may_restart_learner(step)
             && start.is_new()
@@ -48,6 +52,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if !is_due {
             return Ok(());
         }
+
         self.confirm_lock().await?;
         self.show_and_journal(format!(
             "restarting {}: etcd has stalled after its snapshot",

@@ -19,9 +19,11 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
         let file = folder.join(format!("{cluster_name}-{}.db", plan.plan_id));
+
         let divergence =
             plan.requires().divergence.clone().or(self.chores.evidence.comparison().by_majority());
         let sources = divergence.map_or_else(|| seen.clone(), |found| found.backup_sources(seen));
+
         let saving = self.etcd.call(action, Call::Backup(&file), &sources);
         let warn = |warning: Finding| {
             let line = format!("{}: `etcdplan explain {}`", warning.message.as_str(), warning.code);
@@ -41,6 +43,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             check_survived(action, then, now)?;
         }
         self.history.last_defragmented = member.cloned();
+
         let answer = self
             .etcd
             .call(action, Call::Defragment(member, self.limits.step_timeout), &self.progress.seen)
@@ -49,10 +52,13 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if self.lock.may_be_lost() {
             self.lock.release(self.etcd.now()).await;
         }
+
         answer?;
         self.tell_sizes(action).await
     }
 
+    /// Appends a log entry if the member that was just started reaches its peers, but does not serve yet.
+    ///
     /// A member that has caught up by a snapshot rejects its own announcement with "too many requests" until it has
     /// applied a later entry. On an idle cluster none comes, and the member never serves.
     pub(super) async fn wake_started_member(&self) {
@@ -65,6 +71,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
+    /// Waits for a downgrade that etcd does not report to end, and cancels it if it does not.
+    ///
     /// The leader ends a downgrade to its own version by itself. A request to 3.5 times out although it takes effect.
     pub(super) async fn end_unseen_downgrade(&mut self, cancel: &Action, version: Version) {
         self.chores.has_awaited_downgrade = true;
@@ -81,7 +89,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// Shows what a step has left of its member's database.
+    /// Shows the size of the member's database after a step.
     async fn tell_sizes(&mut self, action: &Action) -> Result<(), Finding> {
         let Some(member) = self.progress.member(action) else { return Ok(()) };
         let Some((size, in_use)) = self.etcd.database_sizes(member).await else {

@@ -15,12 +15,13 @@ use crate::cluster::observation::Observation;
 use crate::etcd::lock::lost_lock;
 use crate::etcd::{LockAttempt, check_lock_age};
 
-/// In this time another apply may have come and gone. No run that only waits for an election is away for so long.
+/// How long a lock may go unconfirmed before another apply may have run in the meantime. Waiting for an election never
+/// takes this long.
 pub(super) const LONG_ABSENCE: Duration = MAX_AGE.saturating_mul(2);
 
-/// The lock that keeps other applies out.
+/// This run's hold on the lock that prevents concurrent applies.
 pub(super) enum RunLock<E: Etcd> {
-    /// `--lock none`.
+    /// The run takes no lock, because of `--lock none`.
     Unwanted,
     /// The run has waited for the lock since this time. The wait begins again after an outage, because no lease expires
     /// during one.
@@ -49,12 +50,12 @@ impl<E: Etcd> RunLock<E> {
         self.age().is_some_and(|age| age > MAX_AGE)
     }
 
-    /// Whether this run has as much of the lock as it can get, or needs none.
+    /// Whether this run may write records: it holds a recently confirmed lock or the local one, or needs no lock.
     pub(super) fn lets_write(&self) -> bool {
         !matches!(self, Self::Wanted { .. }) && !self.may_be_lost()
     }
 
-    /// Gives the lock up. If the run goes on, its next observation takes the lock again.
+    /// Releases the lock. If the run continues, its next observation takes the lock again.
     pub(super) async fn release(&mut self, now: Duration) {
         if matches!(self, Self::Held(_) | Self::Local { .. })
             && let Self::Held(lease) = std::mem::replace(self, Self::Wanted { since: now })
@@ -75,6 +76,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         matches!(self.lock, RunLock::Wanted { .. }) && has_quorum
     }
 
+    /// Whether the cluster can store the lock: it can commit writes, and this run has not begun to replace or destroy
+    /// it.
     pub(super) fn can_lock(&self) -> bool {
         let is_ending = self.sees_ending_cluster() && !self.progress.done.is_empty();
         let seen = &self.progress.seen;
@@ -87,6 +90,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if !self.plan.allows_outage() || self.lock.is_held() {
             return false;
         }
+
         let Ok(seen) = self.etcd.look().await else { return false };
         !seen.standing().has_quorum()
             && !all_follow(&seen)
@@ -94,7 +98,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             && self.record.status == Record::Inherited
     }
 
-    /// No wait brings the lock if too many members are down to write it.
+    /// Adds hints to a lock failure that waiting cannot fix, because too many members are down or the only voter keeps
+    /// crashing.
     pub(super) async fn with_way_to_quorum(&self, mut no_lock: Finding) -> Finding {
         let lacks_members = |seen: Observation| {
             !seen.standing().has_quorum() && seen.voters().any(|voter| !voter.health.may_run())
@@ -106,6 +111,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
             ];
             no_lock.help.splice(0..0, helps.map(Into::into));
         }
+
         if self.may_be_in_crash_loop(&no_lock).await {
             let start = Hint::when("if etcd is down or keeps crashing, so that no lock expires")
                 .say("start it with the file's settings")
@@ -124,6 +130,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         {
             return false;
         }
+
         let Ok(now) = self.etcd.look().await else { return true };
         now.member(voter.id).is_some_and(|now| now.started_at != voter.started_at)
     }
@@ -145,7 +152,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         }
     }
 
-    /// No lock is renewed during an outage, and the last step may just have ended one.
+    /// Waits up to `MAX_AGE` for an overdue renewal of the lock. No lock is renewed during an outage, and the last step
+    /// may just have ended one.
     pub(super) async fn wait_for_renewal(&mut self) {
         let end = self.etcd.now() + MAX_AGE;
         let has_leader = self.progress.seen.leader.is_some();
@@ -165,6 +173,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if !is_old(&self.lock) || self.progress.seen.leader.is_none() {
             return Ok(());
         }
+
         let has_leader = self.etcd.look().await.is_ok_and(|now| now.leader.is_some());
         if has_leader {
             self.wait_for_renewal().await;
@@ -172,7 +181,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         if has_leader && is_old(&self.lock) { Err(lost_lock()) } else { Ok(()) }
     }
 
-    /// etcd rejects the writes of a run that has lost its lock. A run that has had none must look for itself.
+    /// Fails if another apply has run since this plan was made. Needed only without the lock: etcd itself rejects the
+    /// writes of a run that took the lock and lost it.
     pub(super) async fn check_is_not_overtaken(&mut self) -> Result<(), Finding> {
         if !self.lock.is_held()
             && self.history.has_acted
@@ -192,6 +202,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let mildest = if may_wait { Severity::NotYet } else { Severity::Error };
         let no_lock =
             |finding: Finding| Finding { severity: finding.severity.max(mildest), ..finding };
+
         self.lock = match attempt.map_err(no_lock)? {
             LockAttempt::Taken(lease) => RunLock::Held(lease),
             LockAttempt::Held(by_another) => return Err(no_lock(by_another)),
@@ -199,7 +210,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
                 let local =
                     self.etcd.lock_locally(self.progress.seen.cluster_id).map_err(no_lock)?;
                 self.show(warning.message);
-                // The raft index tells an older plan from this run's record. Taking the lock would have advanced it.
+                // Advance the raft index, as taking the lock would have. It distinguishes an older plan from this run's
+                // record.
                 self.etcd.append_entry().await;
                 RunLock::Local { _until_dropped: local }
             }
@@ -208,7 +220,8 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
     }
 }
 
-/// A voter that its peers cannot call counts for no quorum. But it still follows its leader, so the lock can be written.
+/// Whether there is a leader, and every voter follows it. An isolated voter does not count towards the quorum, but it
+/// still follows its leader, so the lock can be written.
 fn all_follow(seen: &Observation) -> bool {
     seen.leader.is_some()
         && seen.voters().all(|voter| matches!(voter.health, Health::Healthy | Health::Isolated))

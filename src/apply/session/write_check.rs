@@ -17,7 +17,7 @@ use crate::evidence::intent::LAST_APPLY_KEY;
 /// The pause before a write is retried.
 const RETRY: Duration = Duration::from_millis(250);
 
-/// How far the write check of a member has come.
+/// The state of a member's write check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum WriteCheck {
     #[default]
@@ -25,7 +25,7 @@ pub(super) enum WriteCheck {
     Failing {
         since: Duration,
     },
-    /// It has passed, or the operator was told that it is impossible.
+    /// The check passed, or the operator was told that it is impossible.
     Done,
 }
 
@@ -63,6 +63,7 @@ impl<B: Backend, O: Operator + Send> Session<'_, B, O> {
         let starts = self.progress.done.iter().filter(|action| action.op().starts());
         let started: Vec<_> =
             starts.filter_map(|start| self.progress.member(start)).cloned().collect();
+
         for member in started.iter().filter(|member| member.role == Role::Voter) {
             match self.write_through(member).await {
                 Ok(()) => {}
