@@ -87,7 +87,8 @@ pub struct Cluster {
     files: PemFiles,
     connector: Connector,
     state: Mutex<ClientState>,
-    /// The wrapper keeps the released type unwind safe, which tokio's channels are not.
+    /// The unresponsive ports that are polled in the background. The wrapper keeps the released type unwind safe, which
+    /// tokio's channels are not.
     silent: AssertUnwindSafe<SilentPorts>,
 }
 
@@ -100,13 +101,13 @@ struct ClientState {
     /// The member endpoints from the last observation. The leader comes first, because it renews a lease
     /// without forwarding the request. The healthy members follow.
     endpoints: Vec<Url>,
-    /// From taking the lock until releasing it, even if the lease has expired.
+    /// The lease of this client's lock. It is set until the lock is released, even if the lease has expired.
     lease_of_lock: Option<i64>,
     /// The members of the last observation.
     members: Vec<PbMember>,
     /// What the members reported about their databases in the last observation.
     databases: Databases,
-    /// The counters of their processes in the last observation.
+    /// The counters of the members' processes in the last observation.
     process_counters: BTreeMap<MemberId, ProcessCounters>,
     /// The followers that could not reach each other in the last observation.
     broken_links: Vec<BrokenLink>,
@@ -139,7 +140,8 @@ impl Cluster {
         Self::on(Network::new(tunnels), settings, files)
     }
 
-    /// A client with connections of its own, which takes the same way to the members.
+    /// Creates a client with other settings and its own connections. It shares this client's tunnels and in-memory
+    /// certificates.
     fn with_settings(&self, settings: Settings) -> Result<Self, Finding> {
         Self::on(self.connector.network.clone(), settings, self.files.clone())
     }
@@ -159,7 +161,7 @@ impl Cluster {
         &self.settings
     }
 
-    /// A client that also asks at the URLs in `more`, and knows the members of a lost cluster.
+    /// Creates a client that also queries the URLs in `more`, and knows the members of a lost cluster.
     pub(crate) fn for_lost_cluster(
         &self,
         lost: &Observation,
@@ -187,7 +189,7 @@ impl Cluster {
         answer.map_err(|error| self.naming_user(endpoint, error))
     }
 
-    /// Adds the user to a refusal for rights. Every finding that quotes the error then names it.
+    /// Adds the user's name to a permission error, so that every finding that quotes the error names the user.
     fn naming_user(&self, endpoint: &Url, error: Error) -> Error {
         match &error {
             Error::GRpcStatus(status) if login::lacks_rights(status.message()) => {
@@ -198,7 +200,8 @@ impl Cluster {
         }
     }
 
-    /// Who a call to this endpoint is from. Without a token, etcd takes the name in the client certificate.
+    /// Describes the user that etcd sees in calls to this endpoint. Without a token, etcd uses the name in the client
+    /// certificate.
     fn user_at(&self, endpoint: &Url) -> String {
         let login = self.state().clients.get(endpoint).and_then(|(_, login)| login.clone());
         let certificate = self.connector.tls.own.first().filter(|_| endpoint.is_https());
@@ -210,8 +213,8 @@ impl Cluster {
         }
     }
 
-    /// If the login has expired, logs in again and retries. That is safe: etcd
-    /// checks the login first, so the refused call changed nothing.
+    /// Sends a call to one member, logging in first if needed. If the login has expired, logs in again and retries.
+    /// That is safe: etcd checks the login first, so the refused call changed nothing.
     async fn ask_logged_in<T, F>(
         &self,
         endpoint: &Url,
@@ -224,12 +227,14 @@ impl Cluster {
         self.connector.network.prepare(endpoint).await;
         let (client, login) = self.client(endpoint).await?;
         let Some(login) = login else { return with_timeout(limit, call(client)).await };
+
         let began = Instant::now();
         if login.is_logged_out() {
             // Do not retry an unanswered login immediately: each attempt takes seconds.
             let recently = began.checked_sub(timeouts::LOGIN).unwrap_or(began);
             self.log_in(&login, recently, endpoint).await?;
         }
+
         match with_timeout(limit, call(client.clone())).await {
             Err(error) if login::has_expired(&error) && !login.is_logged_out() => {
                 self.log_in(&login, began, endpoint).await?;
@@ -239,7 +244,7 @@ impl Cluster {
         }
     }
 
-    /// Takes the first token that this endpoint or, a little later, any other one gets.
+    /// Logs in at this endpoint and, a little later, at all others, and uses the first token that arrives.
     async fn log_in(&self, login: &Login, since: Instant, endpoint: &Url) -> Result<(), Error> {
         let others = self.endpoints().into_iter().filter(|url| url != endpoint);
         let attempts = [endpoint.clone()].into_iter().chain(others).map(|url| {
@@ -257,7 +262,8 @@ impl Cluster {
         select_ok(attempts).await.map_or(Ok(()), |(result, _)| result.map_err(Error::GRpcStatus))
     }
 
-    /// A member without a leader never answers a login. One with a leader is only slow.
+    /// Sleeps until a login at this endpoint has timed out. A member with a leader gets more time, because it is only
+    /// slow. A member without a leader never answers a login.
     async fn login_timeout(&self, endpoint: &Url) {
         let began = Instant::now();
         sleep(timeouts::LOGIN / 2).await;
@@ -296,6 +302,7 @@ impl Cluster {
             if asked.as_ref().is_err_and(|error| !is_from_etcd(error)) {
                 self.state().endpoints.sort_by_key(|url| *url == endpoint);
             }
+
             match asked {
                 Ok(answer) => return Ok(answer),
                 Err(error) if !is_from_etcd(&error) && answer.as_ref().is_err_and(is_from_etcd) => {
@@ -310,12 +317,13 @@ impl Cluster {
         if let Some(cached) = self.state().clients.get(endpoint) {
             return Ok(cached.clone());
         }
+
         let login = Login::new(&self.settings).ok().flatten().map(Arc::new);
         let client = self.connector.client(endpoint, login.clone()).await?;
         Ok(self.state().clients.entry(endpoint.clone()).or_insert((client, login)).clone())
     }
 
-    /// How long a question of an observation may take at this endpoint.
+    /// Returns the timeout for an observation's requests to this endpoint.
     fn limit(&self, endpoint: &Url) -> Duration {
         self.state().patience.limit(endpoint)
     }
@@ -348,7 +356,7 @@ fn with_timeout<T>(
     })
 }
 
-/// Whether a call has used up its time.
+/// Whether a call timed out.
 fn is_late(error: &Error) -> bool {
     matches!(error, Error::GRpcStatus(status) if status.code() == Code::DeadlineExceeded)
 }

@@ -13,7 +13,7 @@ use crate::cluster::observation::{Disturbance, Observation};
 pub(crate) struct Alarm {
     /// `NoSpace` or `Corrupt`.
     pub kind: Disturbance,
-    /// `None` if the alarm names no listed member, or if etcd did not say which.
+    /// The member that the alarm names, or `None` if that member is not listed or etcd did not name one.
     pub member: Option<MemberId>,
 }
 
@@ -52,7 +52,7 @@ impl Cluster {
     }
 }
 
-/// Reads `memberID:10276657743932975437 alarm:NOSPACE`.
+/// Parses the member id from an alarm such as `memberID:10276657743932975437 alarm:NOSPACE`.
 pub(super) fn named_member(error: &str) -> Option<MemberId> {
     let mut words = error.split_whitespace();
     words.find_map(|word| word.strip_prefix("memberID:")?.parse().ok()).map(MemberId)

@@ -26,21 +26,22 @@ pub(super) struct Answers {
     pub(super) open_ports: BTreeSet<Url>,
     /// The members of the last observation. They supply names that no current member list has.
     pub(super) earlier: Vec<PbMember>,
-    /// For how long the members' counters of received bytes have stood still.
+    /// The members' counters of received bytes, and how long each has been unchanged.
     pub(super) traffic: Traffic,
 }
 
 /// One member's answer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Answer {
-    /// Its member and cluster ids. The cluster id is 0 for a learner whose status we may not read.
+    /// The response header, with the member and cluster ids. The cluster id is 0 for a learner whose status we may not
+    /// read.
     pub(super) from: PbResponseHeader,
     pub(super) status: PbStatusResponse,
-    /// It served a linearizable read: it has a leader, and the leader has a quorum.
+    /// Whether the member served a linearizable read, which proves that it has a leader with a quorum.
     pub(super) reads: bool,
     /// The record of the last apply, from that read or, without a leader, from the member's local data.
     pub(super) last_apply: Option<LastApply>,
-    /// Its member list. After a linearizable read, the list is up to date.
+    /// The member list as this member has it. After a linearizable read, the list is up to date.
     pub(super) members: Vec<PbMember>,
     pub(super) metrics: Option<Metrics>,
 }
@@ -50,7 +51,8 @@ impl Answer {
         ClusterId(self.from.cluster_id)
     }
 
-    /// If we lack permission for `Status`, a follower's metrics only say that it has a leader, and not which.
+    /// Whether the member reports that it has a leader. If we lack permission for `Status`, a follower's metrics only
+    /// say that it has a leader, and not which.
     pub(super) fn names_a_leader(&self) -> bool {
         let by_page = self.metrics.as_ref().and_then(|page| page.number("etcd_server_has_leader"));
         (self.status.leader != 0 || by_page == Some(1))

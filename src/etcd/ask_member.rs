@@ -20,8 +20,10 @@ use crate::cluster::member::{MemberId, Role};
 use crate::cluster::observation::{LastApply, LiveMember};
 use crate::evidence::intent::LAST_APPLY_KEY;
 
-/// A member that answers within this time is on the local network, where compressing the metrics page takes
-/// longer than sending it. For a distant member, compression saves three round trips.
+/// The response time within which a member counts as being on the local network.
+///
+/// There, compressing the metrics page takes longer than sending it. For a distant member, compression saves three
+/// round trips.
 const NEAR: Duration = Duration::from_millis(10);
 
 /// How often a survivor is asked for its leader while a read hangs.
@@ -29,7 +31,7 @@ const LEADER_POLL: Duration = Duration::from_millis(50);
 
 /// The outcome of reading the record of the last apply from one member.
 pub(super) struct ReadOutcome {
-    /// The member served the read through its leader.
+    /// Whether the member served the read through its leader.
     pub(super) is_linearizable: bool,
     last_apply: Option<LastApply>,
 }
@@ -41,10 +43,12 @@ struct VoterAnswer {
 }
 
 impl Cluster {
+    /// Queries one endpoint for its status, its metrics, the record of the last apply and the member list.
     pub(super) async fn ask_member(&self, endpoint: &Url) -> Result<Answer, EndpointError> {
         if self.silent.is_silent(endpoint).await {
             return Err(no_connection(endpoint));
         }
+
         let mut status = Box::pin(self.timed_status(endpoint));
         let early = timeout(NEAR, &mut status).await.ok();
         let encoding = if early.is_some() { Encoding::Identity } else { Encoding::Gzip };
@@ -57,6 +61,7 @@ impl Cluster {
             };
             Ok((Box::pin(self.ask_voter(endpoint, &leaderless)).await, leaderless))
         };
+
         // Fetch the metrics concurrently: they take longer than all other requests together.
         let (mut metrics, queried) = join(self.metrics(endpoint, encoding), queried).await;
         if metrics.is_none()
@@ -72,6 +77,7 @@ impl Cluster {
                 Err(late) => return Err(self.explain(endpoint, &late).await),
             }
         }
+
         let (queried, status) = match queried {
             Ok(queried) => queried,
             Err(error) => match self.public_status(endpoint, metrics.as_ref(), &error).await {
@@ -83,11 +89,13 @@ impl Cluster {
                 None => return Err(self.explain_status(endpoint, &error, metrics.as_ref()).await),
             },
         };
+
         let from = status.header.unwrap_or_default();
         // Behind a load balancer, the page may come from a different member.
         let is_page_of = |page: &Metrics, id| page.owner().is_none_or(|owner| owner.0 == id);
         let metrics = metrics.filter(|page| is_page_of(page, from.member_id));
         let mut answer = Answer { from, status, metrics, ..Answer::default() };
+
         let past = &self.settings.lost;
         let is_lost = past.member(MemberId(from.member_id)).is_some();
         if is_lost {
@@ -95,6 +103,7 @@ impl Cluster {
             answer.from.cluster_id = from.cluster_id.max(past.cluster_id.0);
             answer.members = past.members.iter().map(listed).collect();
         }
+
         let Some(VoterAnswer { read, list }) = queried else { return Ok(answer) };
         answer.reads = read.is_linearizable;
         answer.last_apply = read.last_apply;
@@ -116,8 +125,10 @@ impl Cluster {
         }
     }
 
-    /// Just after a quorum is lost, a survivor still names a leader, and a read hangs until its timeout. Returns the
-    /// status in which the survivor itself reports that loss. In any other cluster, the read waits out an election.
+    /// Polls a survivor of a lost cluster until it reports that it has no leader, and returns that status.
+    ///
+    /// Just after a quorum is lost, a survivor still names a leader, and a read hangs until its timeout. For any other
+    /// cluster this never returns, so that the read waits out an election.
     async fn loss_of_leader(&self, endpoint: &Url, first: &PbStatusResponse) -> PbStatusResponse {
         if self.settings.lost.members.is_empty() || !has_leader(first) {
             return pending().await;

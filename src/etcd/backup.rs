@@ -48,15 +48,18 @@ impl Cluster {
         if file.exists() {
             return Err(io::Error::from(io::ErrorKind::AlreadyExists).into());
         }
+
         let folder =
             file.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
         fs::create_dir_all(folder)?;
         // The temporary file is readable only by its owner, and is deleted if the backup fails or is killed.
         let private = PrivateFolder::new_in(folder)?;
         let partial = tempfile::NamedTempFile::new_in(private.path())?;
+
         let mut received = File::from_std(partial.reopen()?);
         let size = self.stream(endpoint, &mut received).await?;
         received.sync_all().await?;
+
         partial.persist_noclobber(file)?;
         // The new name must survive a power failure, too.
         fs::File::open(folder)?.sync_all()?;
@@ -94,13 +97,14 @@ impl Cluster {
         })
     }
 
-    /// Checks the digest while the database arrives.
+    /// Writes a member's database to `out`, verifies its digest on the way, and returns its size in bytes.
     async fn stream(&self, endpoint: &Url, out: &mut File) -> Result<u64> {
         let mut snapshot = self.snapshot(endpoint).await?;
         let (mut out, mut end) = (BufWriter::with_capacity(1 << 20, out), HeldBack::default());
         while let Some(message) = self.next_part(endpoint, &mut snapshot).await? {
             out.write_all(&end.pass(message.blob())).await?;
         }
+
         let size = end.size;
         let wrong = || format!("the SHA-256 digest does not match, after {size} bytes");
         out.write_all(&end.verified().ok_or_else(wrong)?).await?;
@@ -143,8 +147,10 @@ struct HeldBack {
 }
 
 impl HeldBack {
-    /// The 32 bytes of the digest, and the last 32 bytes of the database. Holding back only the digest would
-    /// not be enough: a database without a digest can still be restored, as the output of `salvage` is.
+    /// How many bytes are held back: the 32 of the digest, and the last 32 of the database.
+    ///
+    /// Holding back only the digest would not be enough: a database without a digest can still be restored, as the
+    /// output of `salvage` is.
     const LENGTH: usize = 64;
 
     /// Takes the next bytes, and returns those that can be written.
@@ -156,6 +162,7 @@ impl HeldBack {
         passed
     }
 
+    /// Returns the held-back bytes if the digest matches.
     fn verified(self) -> Option<Vec<u8>> {
         let (content, expected) = self.bytes.split_last_chunk::<32>()?;
         (*self.digest.chain_update(content).finalize() == *expected).then_some(self.bytes)

@@ -73,11 +73,13 @@ impl Cluster {
                 }
             }
         }
+
         found.add(Kind::Client, None, &path(self.settings.cert_file.as_ref()), &tls.own, &named);
         let local = topology.iter().filter(|file| file.driver.capabilities().runs_locally);
         for entry in local.flat_map(|file| &file.members) {
             add_next_start(&mut found, entry);
         }
+
         found.lacking.retain(|_, lacks| !lacks.is_empty());
         found.lacking_next.retain(|_, lacks| !lacks.is_empty());
         found
@@ -111,7 +113,8 @@ impl Cluster {
     }
 }
 
-/// Why etcd could not load a certificate with this key. It supports more types of keys than etcdplan does.
+/// Returns why etcd could not load a certificate with this key. An unsupported key type is ignored, because etcd
+/// supports more types than etcdplan does.
 pub(crate) fn fault_of_key_pair(certificate: &Path, key: &Path) -> Option<Finding> {
     PemFiles::default().identity(certificate, key).err().filter(|why| why.code != UNSUPPORTED_KEY)
 }
@@ -123,6 +126,7 @@ fn ports(member: &LiveMember) -> impl Iterator<Item = (Kind, &Url)> {
     clients.chain(member.peer_urls.iter().map(|url| (Kind::Peer, url)))
 }
 
+/// Records the requirements that a member's peer certificate does not meet, now and at its next start.
 fn add_lacks(
     found: &mut Certificates,
     member: &LiveMember,
@@ -134,13 +138,15 @@ fn add_lacks(
         |key| entry.and_then(|entry| entry.host.env.get(key)).is_some_and(|path| !path.is_empty());
     let as_client = Some(shown).filter(|_| !names("ETCD_PEER_CLIENT_CERT_FILE"));
     found.lacking.insert(member.id, Lack::all(&member.peer_urls, shown, as_client));
-    // A path in the file may lead to a corrected certificate, and no handshake shows a second one for connecting.
+    // The topology file may name a corrected certificate. A separate peer client certificate is never seen in a
+    // handshake.
     if let Some(entry) = entry.filter(|_| !names("ETCD_PEER_CERT_FILE")) {
         found.lacking_next.insert(entry.name.clone(), Lack::all(&member.peer_urls, shown, None));
     }
 }
 
-/// With the driver `process`, the files that `host.env` names are on this machine.
+/// Checks the peer certificate that a member will load at its next start. With the `process` driver, the files that
+/// `host.env` names are on this machine.
 fn add_next_start(found: &mut Certificates, entry: &MemberSpec) -> Option<()> {
     let values = variables(entry);
     let get = |key: &str| values.get(key).filter(|value| !value.is_empty());
@@ -150,6 +156,7 @@ fn add_next_start(found: &mut Certificates, entry: &MemberSpec) -> Option<()> {
             .identity(file(format!("{of}_CERT_FILE"))?, file(format!("{of}_KEY_FILE"))?);
         loaded.map(|identity| parsed(&identity.cert).into_iter().next()).transpose()
     };
+
     let next = match load("ETCD_PEER")? {
         Ok(shown) => {
             let is_asked_for = get("ETCD_PEER_TRUSTED_CA_FILE").is_some()

@@ -35,15 +35,16 @@ const HASH_LIMIT: Duration = Duration::from_secs(120);
 const MOST_SAMPLES: usize = 30;
 const SAMPLING: Duration = Duration::from_millis(500);
 
-/// A difference counts only if a second attempt finds it too, because members finish a compaction at different
-/// times.
+/// The maximum number of attempts at a comparison. A difference counts only if a second attempt finds it too, because
+/// members finish a compaction at different times.
 const ATTEMPTS: usize = 3;
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Verification gets more attempts, because a compaction between the hashes of two members spoils an attempt.
+/// The maximum number of attempts at a verification. It is higher because a compaction between the hashes of two
+/// members spoils an attempt.
 const ATTEMPTS_TO_VERIFY: usize = 6;
 
-/// When hashes are asked for.
+/// When a comparison requests the members' hashes.
 #[derive(Clone, Copy, PartialEq)]
 enum Hashing {
     IfCheapOrSuspect,
@@ -61,6 +62,7 @@ impl Cluster {
         Box::pin(self.compare_until_sure(live, Hashing::Always)).await
     }
 
+    /// Compares the members' data, and retries to confirm a difference or to complete a partial result.
     async fn compare_until_sure(&self, live: &Observation, hashing: Hashing) -> Verification {
         let verifies = hashing == Hashing::Always;
         let mut last = self.compare_once(live, hashing).await;
@@ -71,12 +73,14 @@ impl Cluster {
             if !(differs || !unchecked.is_empty() || (verifies && lacks_hashes)) {
                 break;
             }
+
             sleep(PAUSE).await;
             last = self.compare_once(live, if differs { Hashing::Always } else { hashing }).await;
             if differs && !last.comparison.groups.is_empty() {
                 return last;
             }
         }
+
         let once = |group: DataGroup| {
             format!("a difference was seen once, but not confirmed: {}", group.evidence.as_str())
                 .into()
@@ -97,6 +101,7 @@ impl Cluster {
         if replicas.len() < 2 {
             return Verification::default();
         }
+
         self.sample_all(&mut replicas).await;
         let is_small = live.db_size() <= Some(SMALL);
         let is_suspect =
@@ -105,6 +110,7 @@ impl Cluster {
             let at_once = is_small && hashing != Hashing::Always;
             Box::pin(self.hash_all(&mut replicas, is_small, at_once)).await;
         }
+
         let groups = groups(&replicas);
         let mut unchecked: Vec<_> = replicas.iter().filter_map(Replica::failure).collect();
         if groups.is_empty()
@@ -115,6 +121,7 @@ impl Cluster {
             );
             unchecked.push(doubt.into());
         }
+
         Verification {
             agreement: agreement(&replicas).filter(|_| groups.is_empty()),
             matched: matched(&replicas),
@@ -123,6 +130,7 @@ impl Cluster {
         }
     }
 
+    /// Samples the members' revisions and raft indexes until all are equal, or the sampling limit is reached.
     async fn sample_all(&self, replicas: &mut [Replica<'_>]) {
         let began = Instant::now();
         for round in 1..=MOST_SAMPLES {
@@ -161,6 +169,7 @@ impl Cluster {
         // Hash at the newest revision, because members that differ may share their older history.
         let newest =
             replicas.iter().filter_map(|replica| Some(replica.samples.last()?.revision)).max();
+
         // A learner serves no hash.
         let voters = replicas
             .iter_mut()
@@ -168,11 +177,12 @@ impl Cluster {
         let hashes = voters.map(async |replica| {
             match self.hash(replica, newest.unwrap_or_default(), is_small).await {
                 Ok(hash) => replica.hash = Some(hash),
-                // Only the role `root` may ask. For other users, the revisions decide.
+                // Only the `root` role may request a hash. For other users, the revisions decide.
                 Err(error) if self.is_denied(replica.endpoint, &error) => replica.is_denied = true,
                 Err(error) => replica.error = Some(error),
             }
         });
+
         if at_once {
             join_all(hashes).await;
         } else {
@@ -195,12 +205,14 @@ impl Cluster {
         // Revision 0 requests the current revision. If that revision is requested by number, etcd refuses once
         // it is compacted.
         let is_past = self.sample(replica).await?.revision > revision;
+
         let gib = replica.member.db_size.map_or(1, |Size(bytes)| bytes.div_ceil(1 << 30).max(1));
         let limit = if is_small {
             timeouts::ANSWER
         } else {
             HASH_LIMIT.saturating_mul(gib.try_into().unwrap_or(u32::MAX))
         };
+
         let at = async |asked: u64| {
             let ask = async |mut client: Client| client.hash_kv(asked.cast_signed()).await;
             let answer = self
@@ -216,6 +228,7 @@ impl Cluster {
                 value: answer.hash,
             })
         };
+
         let hash = at(if is_past { revision } else { 0 }).await?;
         if hash.revision > revision { at(revision).await } else { Ok(hash) }
     }

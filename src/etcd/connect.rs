@@ -62,13 +62,14 @@ impl Connector {
         Ok(Self { tls, network, is_https_only, pages })
     }
 
-    /// For pages on a port that the topology file names with `http://`. Requests for pages carry no password.
+    /// Returns a connector that may fetch pages over plain HTTP, for a port that the topology file names with
+    /// `http://`. Requests for pages carry no password.
     pub(super) fn with_plain_pages(&self) -> Self {
         let pages = https(&self.network, self.tls.config(b"http/1.1", None), false);
         Self { pages: HttpClient::builder(TokioExecutor::new()).build(pages), ..self.clone() }
     }
 
-    /// A client pinned to one member. Its calls carry the login's token. It connects on the first call.
+    /// Creates a client for one member. Its calls carry the login's token, and it connects on the first call.
     pub(super) async fn client(
         &self,
         endpoint: &Url,
@@ -97,13 +98,13 @@ impl Connector {
         timeout(timeouts::ANSWER, self.read_page(endpoint, path, encoding)).await?
     }
 
-    /// The value of one response header of a page. There is no time limit.
+    /// Fetches one response header of a page, without a time limit.
     pub(super) async fn header(&self, url: &Url, path: &str, name: &str) -> Option<String> {
         let page = self.get(url, path, Encoding::Identity).await.ok()?;
         Some(page.headers().get(name)?.to_str().ok()?.to_owned())
     }
 
-    /// [`page`](Self::page), without its time limit.
+    /// Fetches a page like [`page`](Self::page), but without a time limit.
     pub(super) async fn read_page(
         &self,
         endpoint: &Url,
@@ -114,6 +115,7 @@ impl Connector {
         let is_compressed =
             page.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding == "gzip");
         let sent = Limited::new(page.into_body(), PAGE_LIMIT).collect().await?.to_bytes();
+
         let mut text = Vec::new();
         if is_compressed {
             GzDecoder::new(&*sent).take(PAGE_LIMIT.try_into()?).read_to_end(&mut text)?;
@@ -140,7 +142,8 @@ impl Connector {
     }
 }
 
-/// Sends one gRPC call. Its status is in the headers of the response, or in the trailers after its last message.
+/// Sends one gRPC call, and logs its status. The status is in the response's headers, or in the trailers after its last
+/// message.
 async fn call(
     channel: transport::Channel,
     endpoint: Url,
@@ -150,12 +153,14 @@ async fn call(
     let mut logged = Logged::begin(format!("gRPC {endpoint} {method}"));
     let response = channel.oneshot(request).await;
     let response = response.inspect_err(|error| logged.end(format_args!("{error:?}")))?;
+
     let mut log_status = move |headers: &HeaderMap| {
         if let Some(status) = Status::from_header_map(headers) {
             logged.end(format!("{:?} {}", status.code(), status.message()).trim_end());
         }
     };
     log_status(response.headers());
+
     Ok(response.map(|body| {
         Body::new(body.map_frame(move |frame| {
             if let Some(trailers) = frame.trailers_ref() {

@@ -11,11 +11,12 @@ use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 
-/// The leader checks every 5 s whether a downgrade is complete.
+/// How long to wait for a downgrade to end. The leader checks every 5 s whether a downgrade is complete.
 const LONGEST_END: Duration = Duration::from_secs(30);
 
 impl Cluster {
-    /// etcd validates the version as part of this call.
+    /// Enables a downgrade to this version, unless one is already in progress. etcd validates the version as part of
+    /// this call.
     pub(crate) async fn enable_downgrade(
         &self,
         action: &Action,
@@ -43,8 +44,10 @@ impl Cluster {
         }
     }
 
-    /// Waits until the leader has ended a downgrade to this version, and returns whether it has. The status of 3.5 does
-    /// not show a downgrade, but its validation of the next one does, and that changes nothing.
+    /// Waits until the leader has ended a downgrade to this version, and returns whether it has.
+    ///
+    /// The status of 3.5 does not show a downgrade. So this asks etcd to validate a further downgrade, which changes
+    /// nothing, and fails while one is in progress.
     pub(crate) async fn wait_for_end_of_downgrade(&self, to: Version) -> bool {
         let next = Version::new(to.major, to.minor.saturating_sub(1), 0).to_string();
         let waiting = async {

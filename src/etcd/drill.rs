@@ -37,10 +37,10 @@ pub(crate) use programs::{EtcdPrograms, snapshot_tool, tool_command};
 /// The file of the client socket. Before 3.5.13, etcd wants a port in its name.
 const SOCKET: &str = "client:0";
 
-/// Only a name: nothing listens there.
+/// The peer URL that the private etcd advertises. Nothing listens there.
 const PEER_URL: &str = "http://127.0.0.1:0";
 
-/// The same for the restore and the start.
+/// The flags that identify the member, which are the same for the restore and the start.
 const IDENTITY: [&str; 4] = [
     "--name=drill",
     "--data-dir=data",
@@ -59,13 +59,13 @@ const SERVER_FLAGS: [&str; 7] = [
     "--election-timeout=100",
 ];
 
-/// etcd reserves two WAL files of 64 MB.
+/// The disk space for the WAL, in bytes. etcd reserves two files of 64 MB.
 const WAL_SIZE: u64 = 128_000_000;
 
 /// How long etcd may take to serve, for each GiB or part of one. It reads the whole database first.
 const START_LIMIT: Duration = Duration::from_secs(300);
 
-/// What the restored etcd has answered.
+/// The result of a successful restore drill.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Drill {
@@ -73,7 +73,7 @@ pub(crate) struct Drill {
     pub etcd_version: Version,
     pub revision: u64,
     pub keys: u64,
-    /// From the start of the restore to the answer.
+    /// The time from the start of the restore until etcd answered.
     #[serde(rename = "seconds", with = "in_seconds")]
     pub time: Duration,
 }
@@ -89,17 +89,20 @@ impl EtcdPrograms {
         self.check_version(backup.source(), facts.version)?;
         let folder = PrivateFolder::with_room(Size(facts.size.0 + WAL_SIZE))?;
         let began = Instant::now();
+
         let failed = |reason: &dyn Display| {
             Finding::error("E0703", format!("`{}` was not restored", backup.source().display()))
                 .detail(reason)
         };
         let with_log = |reason: BoxError| failed(&reason).details(cause_in_log(&folder));
+
         let members = self.restore(backup.path(), &folder).await.map_err(with_log)?;
         self.check_is_alone(&members)?;
         let served = self.start_and_read(facts, &folder).await.map_err(with_log)?;
         if served != keys {
             return Err(failed(&format!("etcd serves {served} keys, and the file has {keys}")));
         }
+
         Ok(Drill {
             etcd_version: self.version,
             revision: facts.revision,
@@ -108,7 +111,7 @@ impl EtcdPrograms {
         })
     }
 
-    /// Returns the members that the restored database lists.
+    /// Restores a database into `folder` with authentication disabled, and returns the members that it lists.
     async fn restore(
         &self,
         database: &Path,
@@ -120,17 +123,20 @@ impl EtcdPrograms {
         if !status.success() {
             return Err(format!("`{}` exited with {status}", self.restorer.display()).into());
         }
+
         let data = folder.path().join("data");
         disable_authentication(&data)?;
         Ok(members_in_database(&data)?)
     }
 
-    /// From 3.6 on, etcd takes its members from the database, where an older tool leaves those of the real cluster.
+    /// Fails if the restored etcd would contact the real cluster. From 3.6 on, etcd takes its members from the
+    /// database, where an older tool leaves those of the real cluster.
     fn check_is_alone(&self, members: &[ListedMember]) -> Result<(), Finding> {
         let is_real = |member: &ListedMember| member.peer_urls.to_string() != PEER_URL;
         if self.version < Version::new(3, 6, 0) || !members.iter().any(is_real) {
             return Ok(());
         }
+
         let (tool, etcd) = (self.restorer.display(), self.version);
         Err(Finding::error(code::NO_ETCD_FOR_DRILL, format!("`{tool}` is too old for etcd {etcd}"))
             .detail(
@@ -141,7 +147,7 @@ impl EtcdPrograms {
             )))
     }
 
-    /// Returns the number of keys that etcd serves at the backup's revision.
+    /// Starts etcd on the restored data, counts the keys at the backup's revision, and stops it again.
     async fn start_and_read(
         &self,
         facts: &BackupFacts,
@@ -150,6 +156,7 @@ impl EtcdPrograms {
         let mut etcd = tool_command(&self.etcd);
         etcd.args(IDENTITY).args(SERVER_FLAGS);
         let mut etcd = spawn(etcd, folder)?;
+
         let limit = START_LIMIT.saturating_mul(facts.size.0.div_ceil(1 << 30).try_into()?);
         let keys = tokio::select! {
             keys = timeout(limit, count_keys(folder, facts.revision)) => keys,
@@ -168,13 +175,15 @@ fn spawn(mut program: Command, folder: &PrivateFolder) -> Result<Child, BoxError
     Ok(program.stdout(log.try_clone()?).stderr(log).spawn()?)
 }
 
-/// Waits until etcd serves. Leases expire from then on, so the keys are counted at the backup's revision.
+/// Waits until etcd serves, and counts its keys at the backup's revision. Later revisions may lack keys whose leases
+/// expired.
 async fn count_keys(folder: &PrivateFolder, revision: u64) -> Result<u64, BoxError> {
     let opened = File::open(folder.path())?;
     let socket = short_path(folder, &opened).join(SOCKET);
     while !socket.exists() {
         sleep(Duration::from_millis(10)).await;
     }
+
     let connector = service_fn(move |_| {
         let socket = socket.clone();
         async { UnixStream::connect(socket).await.map(TokioIo::new) }
@@ -182,6 +191,7 @@ async fn count_keys(folder: &PrivateFolder, revision: u64) -> Result<u64, BoxErr
     let channel = Endpoint::from_static("http://drill").connect_with_connector_lazy(connector);
     let channel = Channel::Custom(BoxCloneSyncService::new(channel.map_err(Into::into)));
     let mut client = Client::from_channel(channel, None).await?;
+
     let all =
         GetOptions::new().with_all_keys().with_count_only().with_revision(revision.try_into()?);
     loop {
@@ -197,7 +207,8 @@ async fn count_keys(folder: &PrivateFolder, revision: u64) -> Result<u64, BoxErr
     }
 }
 
-/// The path of a socket may have only about 100 bytes. Linux has a short path for every open folder.
+/// Returns a short path to an open directory, through `/proc` if possible. A socket's path is limited to about 100
+/// bytes.
 fn short_path(folder: &PrivateFolder, opened: &File) -> PathBuf {
     let short = PathBuf::from(format!("/proc/self/fd/{}", opened.as_raw_fd()));
     if short.exists() { short } else { folder.path().to_owned() }

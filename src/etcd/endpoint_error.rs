@@ -32,7 +32,7 @@ pub(super) enum Presence {
     Stalled,
     /// The request never left this machine.
     Unasked,
-    /// The tunnel to it is broken.
+    /// The tunnel to the endpoint is broken.
     Hidden,
     /// The host refused the connection: nothing listens there.
     Refused,
@@ -62,6 +62,7 @@ impl Cluster {
             self.silent.record_timeout(endpoint);
             return no_connection(endpoint);
         }
+
         match self.connector.page(endpoint, "/version", Encoding::Identity).await {
             // The member has started between the two requests.
             Ok(_) if message.contains(CONNECT_ERROR) => unreachable(endpoint, &message),
@@ -85,7 +86,8 @@ impl Cluster {
         }
     }
 
-    /// A request fails in many ways when its tunnel breaks. A new connection shows whether that is the cause.
+    /// Replaces an error with that of the endpoint's tunnel, if the tunnel is broken. A request fails in many ways when
+    /// its tunnel breaks. A new connection shows whether that is the cause.
     pub(super) async fn blame_tunnel(&self, endpoint: &Url, error: EndpointError) -> EndpointError {
         let network = &self.connector.network;
         if !network.is_tunnelled() || error.presence == Presence::Refused {
@@ -97,7 +99,7 @@ impl Cluster {
             .map_or(error, |finding| EndpointError { presence: Presence::Hidden, finding })
     }
 
-    /// Diagnoses a failed request for the status, for which the metrics page could not stand in.
+    /// Diagnoses a failed status request that the metrics page could not replace.
     pub(super) async fn explain_status(
         &self,
         endpoint: &Url,
@@ -107,6 +109,7 @@ impl Cluster {
         if let Some(page) = page.filter(|_| is_late(error)) {
             return stalled(endpoint, page);
         }
+
         let mut explained = self.explain(endpoint, error).await;
         if explained.finding.code == code::NOT_PERMITTED && self.settings.user.is_some() {
             let why = "users without the `root` role need the `/metrics` page, which this URL does not serve \
@@ -157,7 +160,8 @@ impl Cluster {
         finding.detail(message)
     }
 
-    /// Asks the metrics, which need no login. `None`: they do not tell.
+    /// Whether the member has a leader according to its metrics, which need no login. Returns `None` if they are
+    /// unavailable.
     async fn has_leader(&self, endpoint: &Url) -> Option<bool> {
         let page = async { Ok(self.read_metrics(endpoint, Encoding::Identity).await) };
         let status = with_timeout(self.limit(endpoint), page).await.ok()??.status()?;
@@ -215,7 +219,8 @@ pub(super) fn no_connection(endpoint: &Url) -> EndpointError {
     unreachable(endpoint, &format!("no answer within {}", TimeSpan(timeouts::CONNECT)))
 }
 
-/// A status needs a lock of the database, and the metrics do not.
+/// Builds the error for a member that serves its metrics, but no status. The status needs a database lock, and the
+/// metrics do not.
 fn stalled(endpoint: &Url, page: &Metrics) -> EndpointError {
     let cause = match page.disk_stall() {
         _ if page.is_defragmenting() => "it is defragmenting".to_owned(),

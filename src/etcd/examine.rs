@@ -27,24 +27,26 @@ use crate::evidence::hosts::variables;
 use crate::evidence::speed::{Process, Reads};
 use crate::topology::{DriverKind, Topology};
 
-/// Into how many intervals the readings of the metrics divide the window.
+/// The number of intervals in the window. The metrics are read at the start and end of each.
 const INTERVALS: u32 = 5;
 
 /// How many reads of each kind a member gets, spread over the window.
 const READS: u32 = 20;
 
-/// A read that fails after this long was slow, and counts with its time. An earlier failure says nothing about speed.
+/// The time after which a failed read counts as slow, and is included in the latencies. An earlier failure says nothing
+/// about speed.
 const SLOW_FAILURE: Duration = Duration::from_secs(1);
 
-/// This many leases always fit into the 4 MiB that the client accepts in one answer.
+/// The lower bound that is reported if the lease list is too large. This many leases always fit into the 4 MiB that the
+/// client accepts in one answer.
 const MOST_LEASES: u64 = 300_000;
 
-/// What is known about a member before the window.
+/// A member to examine, with its configured settings and its HTTP port.
 struct Target<'l> {
     member: &'l LiveMember,
-    /// Its `host.env` in the topology file.
+    /// The member's `host.env` in the topology file.
     variables: Values,
-    /// The driver `process` gives etcd no other settings.
+    /// Whether etcd has no settings besides those in the file, as with the `process` driver.
     file_has_all_settings: bool,
     http: Option<HttpPort>,
 }
@@ -61,7 +63,7 @@ impl Window {
         self.start + self.length / parts * part
     }
 
-    /// A machine that is busy itself would take every member for slow.
+    /// Measures how late this machine's own timers fire. If this machine is busy, every member would seem slow.
     async fn own_delays(self) -> Histogram {
         let mut delays = Vec::new();
         for tick in 0..PINGS {
@@ -74,7 +76,7 @@ impl Window {
 }
 
 impl Cluster {
-    /// Watches all members for some seconds. It writes nothing.
+    /// Measures all members for `window_seconds`, without writing to the cluster.
     pub(crate) async fn examine(
         &self,
         live: &Observation,
@@ -83,11 +85,13 @@ impl Cluster {
     ) -> Examination {
         let targets =
             join_all(live.members.iter().map(|member| self.target(member, topology))).await;
+
         let window = Window { start: Instant::now(), length: Duration::from_secs(window_seconds) };
         let members = targets.iter().map(|target| self.examine_member(target, live, window));
         let (mut members, own_delays) = join(join_all(members), window.own_delays()).await;
         // As in a plan: m2 before m10.
         members.sort_by_key(|member| (member.name.as_str().len(), member.name.clone()));
+
         let last_apply = live
             .last_apply
             .as_ref()
@@ -99,6 +103,7 @@ impl Cluster {
             last_apply,
             ..Examination::default()
         };
+
         let sorted: Vec<_> =
             examination.members.iter().filter_map(|member| live.member(member.id)).collect();
         for member in sorted {
@@ -125,7 +130,7 @@ impl Cluster {
         }
     }
 
-    /// The given endpoints that accept a connection, and answer nothing on it.
+    /// Returns the known endpoints that accept a connection, but do not answer on it.
     pub(crate) async fn hanging_endpoints(&self) -> Vec<Url> {
         let endpoints = self.endpoints().into_iter();
         let hanging = endpoints.map(async |url| self.hangs(&url).await.then_some(url));
@@ -136,7 +141,7 @@ impl Cluster {
         self.ping(url, timeouts::ANSWER).await == Contact::Hangs
     }
 
-    /// Adds the round trips of a new connection to `limit`.
+    /// Checks whether a URL answers within `limit`, plus the round trips of a new connection.
     pub(crate) async fn contact_soon(&self, url: &Url, limit: Duration) -> Contact {
         self.connector.network.prepare(url).await;
         let limit = limit + self.state().patience.new_connection();
@@ -191,11 +196,13 @@ impl Cluster {
             self.contact(member),
         )
         .await;
+
         let Readings { pages, span, missed } = readings.unwrap_or_default();
         let is_prompt = pings.as_ref().is_some_and(|pings| pings.count() > u64::from(PINGS / 2));
         // If the member has sent its status, its metrics are late because the link from this machine is slow.
         let is_blocked = pages.is_empty() && missed > 0 && member.endpoint.is_none();
         let contact = if is_blocked && is_prompt { Contact::Blocked } else { contact };
+
         let (arguments, clock) = match http.filter(|_| !pages.is_empty()) {
             Some(http) => join(http.command_line(), http.clock()).await,
             None => (None, None),
@@ -203,6 +210,7 @@ impl Cluster {
         let now = clock.map(|clock| clock.now);
         // The end of the window may have cut off one more pair.
         let own_reads = reads.as_ref().map_or(0, |reads| 2 * (reads.linearizable.count() + 1));
+
         ExaminedMember {
             id: member.id,
             name: member.into(),
@@ -228,6 +236,7 @@ impl Cluster {
         }
     }
 
+    /// Measures the latency of serializable and linearizable reads on a voter during the window.
     async fn time_reads(&self, member: &LiveMember, window: Window) -> Option<Reads> {
         let endpoint = member.endpoint.as_ref().filter(|_| member.role == Role::Voter)?;
         let (mut serializable, mut linearizable) = (Vec::new(), Vec::new());
@@ -238,6 +247,7 @@ impl Cluster {
             if began >= end || timeout_at(end, self.read(endpoint, false)).await.is_err() {
                 break;
             }
+
             let between = Instant::now();
             let read = timeout_at(end, self.read(endpoint, true)).await;
             let is_answered = read.is_ok_and(|read| read.is_linearizable);
@@ -246,9 +256,11 @@ impl Cluster {
                 serializable.push(between - began);
                 linearizable.push(between.elapsed());
             }
+
             // etcd serves reads in batches. Without a pause that varies, each read would just miss one, and wait for two.
             sleep_until(end.min(Instant::now() + between.elapsed() * (3 - round % 4) / 7)).await;
         }
+
         (!linearizable.is_empty()).then(|| Reads {
             serializable: Histogram::from_times(serializable),
             linearizable: Histogram::from_times(linearizable),
@@ -257,13 +269,14 @@ impl Cluster {
     }
 }
 
-/// A member whose disk hangs gives no status, and still serves its metrics.
+/// Returns the URL at which to examine a member: where it answered, or an advertised URL if it shows signs of life. A
+/// member whose disk hangs gives no status, but still serves its metrics.
 fn client_url(member: &LiveMember) -> Option<&Url> {
     let advertised = member.client_urls.iter().find(|url| !url.is_socket());
     member.endpoint.as_ref().or(advertised.filter(|_| member.is_heard_of()))
 }
 
-/// etcd's own words, and for a refusal the role that the call needs.
+/// Returns etcd's error message, adding the required role if it is a permission error.
 pub(crate) fn with_needed_role(message: &str) -> String {
     if is_auth_error(message) {
         return format!("this needs a user with the `root` role ({message})");
@@ -271,6 +284,7 @@ pub(crate) fn with_needed_role(message: &str) -> String {
     message.to_owned()
 }
 
+/// Records which measurements of a member are missing, and why.
 fn name_what_is_missing(examination: &mut Examination, member: &LiveMember) {
     let Some(examined) = examination.member(member.id) else { return };
     let (has_metrics, has_reads) = (examined.speed.is_some(), examined.reads.is_some());
@@ -281,6 +295,7 @@ fn name_what_is_missing(examination: &mut Examination, member: &LiveMember) {
             "it has stopped, restarted or answered late",
         );
     }
+
     if !has_metrics && member.endpoint.is_none() {
         return examination.skip(format!("the speed of {member}"), "it does not answer");
     }
@@ -310,7 +325,8 @@ fn name_unknown_settings(examination: &mut Examination) {
     }
 }
 
-/// etcd times only what happens, and doctor causes no write.
+/// Records the latencies that had no samples in the window. etcd times only operations that happen, and `doctor` causes
+/// no write.
 fn name_idle_measures(examination: &mut Examination) {
     let speeds: Vec<_> = examination.speeds().map(|(_, speed)| speed).collect();
     let lacks_writes =
@@ -319,6 +335,7 @@ fn name_idle_measures(examination: &mut Examination) {
         .iter()
         .flat_map(|speed| speed.round_trips.values())
         .any(|probes| probes.in_window.count() == 0);
+
     if lacks_writes {
         examination.skip("the disks in the window", "no write was seen");
     }

@@ -1,4 +1,4 @@
-//! Questions that come before an observation, while the way to a cluster is still being found.
+//! Requests that are sent before the first observation, to find out how to connect to a cluster.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,8 @@ impl Cluster {
         if why.code == code::CERTIFICATE_REJECTED { Err(why) } else { Ok(()) }
     }
 
-    /// The members, as the quickest endpoint lists them. If none does, the observation will say why.
+    /// Returns the member list of the first endpoint that answers. It is empty if none does, and the observation then
+    /// reports why.
     pub(crate) async fn member_list(&self) -> Vec<LiveMember> {
         let list = async |mut client: Client| client.member_list().await;
         let mut lists: FuturesUnordered<_> = self
@@ -31,6 +32,7 @@ impl Cluster {
             .iter()
             .map(|url| self.ask(url, timeouts::ANSWER, list))
             .collect();
+
         while let Some(answer) = lists.next().await {
             let Ok(list) = answer else { continue };
             let members = list.0.members.iter().map(|member| LiveMember {

@@ -32,10 +32,12 @@ pub(super) fn observation(answers: &Answers) -> Result<Observation, Vec<Finding>
     let cluster_id = cluster(answers)?;
     let view = ClusterView::new(answers, cluster_id).ok_or_else(|| no_members(answers))?;
     let members: Vec<_> = view.listed.iter().map(|listed| view.member(listed)).collect();
+
     // The leader must not be dead. Reads on its followers may still have succeeded if it died or was removed a
     // moment ago.
     let may_lead =
         |id| members.iter().any(|member| member.id == id && member.health != Health::Dead);
+
     let records = view.by_member.values().filter_map(|answer| answer.last_apply.clone());
     let seen = Observation {
         format_version: FORMAT_VERSION.to_owned(),
@@ -62,13 +64,14 @@ pub(super) fn undecided(answers: &Answers) -> Vec<PbMember> {
     view.listed.iter().filter(is_undecided).map(|member| (*member).clone()).collect()
 }
 
-/// Whether a member will count as silent if the counters stand still a little longer.
+/// Whether a member will count as silent if its peers' traffic counters stay unchanged a little longer.
 pub(super) fn awaits_silence(answers: &Answers) -> bool {
     let view = target_view(answers);
     view.is_some_and(|view| view.listed.iter().any(|member| view.flow(member) == Flow::Undecided))
 }
 
-/// What the members have received, if they have no leader and that shows another member to be silent.
+/// Returns how many bytes each answering member has received, as evidence that another member is silent. The result is
+/// empty if there is a leader, or no member is silent.
 pub(super) fn silence(answers: &Answers) -> Silence {
     let Some(view) = target_view(answers) else { return Silence::default() };
     let is_silent = |member: &&PbMember| view.flow(member) == Flow::Silent;
@@ -122,6 +125,7 @@ impl<'a> ClusterView<'a> {
     fn new(answers: &'a Answers, cluster: ClusterId) -> Option<Self> {
         let is_ours = |answer: &Answer| !answer.cluster().is_other_than(cluster);
         let ours = || answered(answers).filter(|(_, answer)| is_ours(answer));
+
         // Applied entries are committed, so the highest applied index has the latest member list. The term is
         // no guide, because any member raises it by starting an election.
         // During an upgrade to 3.6, only the older members have a list without stale members (etcd issue 20967).
@@ -131,10 +135,12 @@ impl<'a> ClusterView<'a> {
             let is_older = answer.reads && version.is_ok_and(|version| version < WITHOUT_V2);
             (answer.reads, is_older, answer.status.raft_applied_index)
         })?;
+
         let all: Vec<_> = ours().map(|(_, answer)| answer).collect();
         let listed = by_id(&best.members).into_iter();
         let listed: Vec<_> =
             listed.map(|member| as_published(member, &all, &answers.earlier)).collect();
+
         // Ignore answers from removed members.
         let is_listed =
             |answer: &Answer| listed.iter().any(|member| member.id == answer.from.member_id);
@@ -145,6 +151,7 @@ impl<'a> ClusterView<'a> {
             let owners = listed.iter().filter(|member| advertises(member, url)).count();
             (owners == 1, owners == 0)
         });
+
         let id = |answer: &Answer| MemberId(answer.from.member_id);
         let mut view = Self {
             answers,
@@ -153,6 +160,7 @@ impl<'a> ClusterView<'a> {
             listed,
             leader: None,
         };
+
         let leaders: BTreeSet<_> = view.followed().map(|following| following.leader).collect();
         view.leader = leaders.first().filter(|_| leaders.len() == 1).copied();
         Some(view)
@@ -168,6 +176,7 @@ impl<'a> ClusterView<'a> {
             known.is_some_and(|known| known.from.cluster_id == from.cluster_id)
                 && (owners.is_empty() || owners.contains(&from.member_id))
         };
+
         let is_advertised = |url| self.listed.iter().any(|member| advertises(member, url));
         let strangers = self.answers.clients.iter().filter_map(|(url, answer)| match answer {
             Ok(answer) if !is_expected(url, &answer.from) => Some((url, answer.cluster())),
@@ -247,6 +256,7 @@ impl<'a> ClusterView<'a> {
             });
             return stored.max().map(Version::without_patch);
         }
+
         let least = statuses()
             .filter_map(|status| status.version.parse().ok())
             .min()
@@ -265,7 +275,7 @@ fn quota(answer: &Answer) -> Option<Size> {
     answer.metrics.as_ref().map_or(in_status.map(Size), Metrics::quota)
 }
 
-/// A member with the name and client URLs that it has published.
+/// Returns the list entry that has the name and client URLs that a member has published.
 ///
 /// etcd 3.6 reads the members from the database, to which 3.5 did not always write names and client URLs. Until
 /// a member has started with 3.6 too, other members may list it without them, or with outdated ones. The

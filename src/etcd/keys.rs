@@ -24,7 +24,7 @@ pub enum Keys<'a> {
 pub enum WriteError {
     /// The member refuses this request, and would do so again.
     Rejected(String),
-    /// No member would accept it, as during an alarm or without permission.
+    /// No member would accept the write, as during an alarm or without permission.
     Impossible(String),
     /// A retry may succeed.
     Transient(String),
@@ -38,7 +38,7 @@ impl Cluster {
         self.ask(endpoint, timeouts::KEY, get).await.ok()?.count().try_into().ok()
     }
 
-    /// Without a quorum, a member answers from its own data.
+    /// Reads keys and their values from any member. Without a quorum, a member answers from its own data.
     pub(crate) async fn read_keys(
         &self,
         keys: Keys<'_>,
@@ -49,6 +49,7 @@ impl Cluster {
             Keys::Below(prefix) => (prefix, GetOptions::new().with_prefix()),
         };
         let range = if has_quorum { range } else { range.with_serializable() };
+
         let get = async |mut client: Client| client.get(key, Some(range.clone())).await;
         let found =
             self.ask_any(timeouts::KEY, get).await.map_err(|error| error_message(&error))?;
@@ -62,7 +63,8 @@ impl Cluster {
         self.with_lock(vec![TxnOp::put(key, value, None)]).await
     }
 
-    /// A full database of etcd 3.4 takes a deletion, but no transaction. Only then is the lock not checked.
+    /// Deletes a key, unless this client has lost its lock. If the database is full, the lock is not checked: etcd 3.4
+    /// then accepts a deletion, but no transaction.
     pub(crate) async fn delete_key(&self, key: &str) -> Result<(), String> {
         match self.with_lock(vec![TxnOp::delete(key, None)]).await {
             Err(why) if why.contains("space exceeded") => {}
@@ -108,7 +110,8 @@ impl Cluster {
         })
     }
 
-    /// etcd checks the lock and changes the key at once, so no pause of this process can come between the two.
+    /// Applies changes, unless this client has lost its lock. The check and the changes are one transaction, so no
+    /// pause of this process can come between them.
     async fn with_lock(&self, change: Vec<TxnOp>) -> Result<(), String> {
         let txn = Txn::new().when(self.still_has_lock()).and_then(change);
         let send = async |mut client: Client| client.txn(txn.clone()).await;

@@ -26,13 +26,13 @@ use crate::cluster::member::ClusterId;
 /// The lock's key. The etcd user that applies a plan needs read and write permission on it.
 const KEY: &str = "etcdplan/lock";
 
-/// What separates the holder from the cluster id in the value. Earlier releases write only the holder.
+/// The separator between the holder and the cluster id in the value. Earlier releases write only the holder.
 const IN_CLUSTER: &str = ", in cluster ";
 
 /// How long a lock outlives its holder.
 const TTL: Duration = Duration::from_secs(15);
 
-/// How many seconds after its lease a lock counts as stuck. The leader revokes expired leases twice a second.
+/// How many seconds after its lease expired a lock counts as stuck. The leader revokes expired leases twice a second.
 const OVERDUE_SECONDS: i64 = 2;
 
 /// How often the lease is renewed.
@@ -41,10 +41,11 @@ const RENEWAL: Duration = Duration::from_secs(3);
 /// The delay before retrying a failed renewal, or a lock that another run holds.
 const RETRY: Duration = Duration::from_millis(500);
 
-/// Why a key of etcdplan is not written.
+/// The error message for a write that was refused because this run no longer holds the lock.
 pub const LOCK_IS_LOST: &str = "this run has lost its lock";
 
-/// When a renewal was sent. The monotonic clock stands still while a laptop sleeps, and the lease does not.
+/// When a renewal was sent, by both the monotonic and the wall clock. The monotonic clock stops while a laptop sleeps,
+/// but the lease still expires.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     instant: Instant,
@@ -70,9 +71,9 @@ pub struct Lock {
 /// The outcome of one attempt to take the lock.
 #[derive(Debug)]
 pub enum LockAttempt<L = Lock> {
-    /// This run holds it now.
+    /// This run now holds the lock.
     Taken(L),
-    /// Another run holds it. The finding names that run.
+    /// Another run holds the lock. The finding names that run.
     Held(Finding),
     /// An alarm prevents etcd from writing any key. The finding is a warning.
     BlockedByAlarm(Finding),
@@ -87,6 +88,7 @@ impl Lock {
     ) -> Result<Self, Finding> {
         let began = Instant::now();
         discover_members(cluster).await?;
+
         loop {
             let finding = match Self::attempt(cluster, holder).await {
                 Ok(LockAttempt::Taken(lock)) => return Ok(lock),
@@ -118,6 +120,7 @@ impl Lock {
         self.renewed.borrow().instant
     }
 
+    /// Returns the time since the last acknowledged renewal was sent.
     pub(crate) fn age(&self) -> Duration {
         let Sent { instant, date } = *self.renewed.borrow();
         instant.elapsed().max(date.elapsed().unwrap_or_default())
@@ -147,14 +150,17 @@ impl Lock {
             Some(other) => return Ok(LockAttempt::Held(held(&other.name))),
             None => {}
         }
+
         let sent = Sent::now();
         let grant =
             async |mut client: Client| client.lease_grant(TTL.as_secs().cast_signed(), None).await;
         let granted = cluster.ask_any(timeouts::KEY, grant).await?;
         let lease = granted.id();
+
         let (renew, renewed) = watch::channel(sent);
         let keeper = tokio::spawn(keep_alive(Arc::clone(cluster), lease, renew)).abort_handle();
         let lock = Self { cluster: Arc::clone(cluster), lease, renewed, keeper };
+
         let not_taken = match lock.write(holder, granted.header().map(cluster_id)).await {
             Ok(Some(found)) if found.lease == lease => {
                 cluster.state().lease_of_lock = Some(lease);
@@ -178,6 +184,7 @@ impl Lock {
         let put = TxnOp::put(KEY, value, Some(PutOptions::new().with_lease(self.lease)));
         let is_free = Compare::create_revision(KEY, CompareOp::Equal, 0);
         let txn = Txn::new().when([is_free]).and_then([put]);
+
         let written = async |mut client: Client| client.txn(txn.clone()).await;
         if self.cluster.ask_any(timeouts::KEY, written).await?.succeeded() {
             return Ok(Some(Holder {
@@ -208,14 +215,15 @@ impl Cluster {
         Some(holder.name)
     }
 
-    /// The condition that this client still has the lock, if it has taken it.
+    /// Returns the transaction condition that this client still holds the lock. It is empty if the client has not taken
+    /// the lock.
     pub(super) fn still_has_lock(&self) -> Vec<Compare> {
         let lease = self.state().lease_of_lock;
         lease.map(|lease| Compare::lease(KEY, CompareOp::Equal, lease)).into_iter().collect()
     }
 }
 
-/// The error of a run whose lock another apply may have had meanwhile.
+/// Builds the error for a run that lost its lock, which another apply may have taken since.
 pub(crate) fn lost_lock() -> Finding {
     Finding::error(code::LOST_LOCK, LOCK_IS_LOST)
         .detail("another apply may have changed the cluster meanwhile, so this run records nothing more")
@@ -239,6 +247,7 @@ async fn keep_alive(cluster: Arc<Cluster>, lease: i64, renew: watch::Sender<Sent
         // The lock's age counts from when a renewal was sent, so a slow answer must not delay the next one.
         let due = renew.borrow().instant + RENEWAL;
         sleep_until(due).await;
+
         let sent = Sent::now();
         // Opening the keep-alive stream renews the lease.
         let renewed = cluster.ask_any(timeouts::KEY, async |mut client: Client| {
@@ -267,7 +276,7 @@ async fn discover_members(cluster: &Cluster) -> Result<(), Finding> {
 struct Holder {
     name: String,
     lease: i64,
-    /// The lock came with a backup of another cluster.
+    /// Whether the lock was restored from a backup of another cluster.
     is_restored: bool,
 }
 
@@ -285,6 +294,7 @@ async fn find_holder(cluster: &Cluster) -> Result<Option<Holder>, Error> {
         .ask_any(timeouts::KEY, async |mut client: Client| client.get(KEY, None).await)
         .await?;
     let Some(key) = found.kvs().first() else { return Ok(None) };
+
     let value = String::from_utf8_lossy(key.value());
     let (name, taken_in) = value.rsplit_once(IN_CLUSTER).unwrap_or((&value, ""));
     let ids = taken_in.parse::<ClusterId>().ok().zip(found.header().map(cluster_id));
@@ -359,7 +369,7 @@ async fn stuck(cluster: &Cluster, holder: &str) -> Finding {
     finding
 }
 
-/// The finding for etcd's message about a key of etcdplan that cannot be written.
+/// Turns etcd's error message for a failed write of the lock, or of another etcdplan key, into a finding.
 pub(crate) fn key_unavailable(message: String) -> Finding {
     if message == LOCK_IS_LOST {
         return lost_lock();

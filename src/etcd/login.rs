@@ -47,6 +47,7 @@ impl Login {
                     "set ETCDPLAN_PASSWORD, or name the file that has it: `connect.passwordFile`",
                 ));
         };
+
         debug_log::hide(&password.0);
         Ok(Some(Self { user, password, session: watch::Sender::default(), last: Mutex::default() }))
     }
@@ -87,23 +88,27 @@ impl Login {
         {
             return result.clone();
         }
-        // The old token stays until now. A call that it fails in the meantime waits for this attempt, and is sent again.
+
+        // Keep the old token during the attempt. A call that fails with it waits for this attempt, and is sent again.
         let session = tokio::select! {
             session = self.authenticate(member) => session,
             () = timeout => Ok(Session::LoggedOut),
         };
+
         self.session.send_replace(session.clone().unwrap_or(Session::LoggedOut));
         let result = session.map(drop);
         *last = Some((Instant::now(), result.clone()));
         result
     }
 
+    /// Copies the session, with its token, from another endpoint's login.
     pub(super) fn borrow_from(&self, other: &Self) {
         let session = other.session.borrow().clone();
         self.session.send_replace(session);
     }
 
-    /// Logs in through one member. An error applies to the whole cluster. `LoggedOut`: this member could not tell.
+    /// Logs in through one member. An error applies to the whole cluster. Returns `LoggedOut` if this member could not
+    /// check the password.
     async fn authenticate(&self, member: Client) -> Result<Session, Status> {
         let mut member = member.auth_client();
         match member.authenticate(self.user.clone(), self.password.0.clone()).await {
@@ -133,7 +138,7 @@ pub(crate) fn is_auth_error(message: &str) -> bool {
     lacks_rights(message) || ["user name", "auth token"].iter().any(|about| message.contains(about))
 }
 
-/// Whether etcd has found out who calls, and refuses that user.
+/// Whether etcd identified the caller, and refused that user.
 pub(super) fn lacks_rights(message: &str) -> bool {
     // Before 3.6, the maintenance API passes on the last of these, and not the usual wording.
     let reasons = ["permission denied", "user name not found", "auth: user not found"];

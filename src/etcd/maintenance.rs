@@ -53,6 +53,7 @@ impl Cluster {
                 .compact(revision.cast_signed(), Some(CompactionOptions::new().with_physical()))
                 .await
         };
+
         let healthy = live.voters().filter(|voter| voter.health == Health::Healthy);
         for endpoint in healthy.filter_map(|voter| voter.endpoint.as_ref()) {
             match self.ask(endpoint, limit, compact).await {
@@ -77,6 +78,7 @@ impl Cluster {
         let defragment = async |mut client: Client| client.defragment().await;
         let endpoint = endpoint.ok_or_else(silent)?;
         let Err(error) = self.ask(endpoint, limit, defragment).await else { return Ok(()) };
+
         // The backup may have begun after the last observation.
         let page = self.metrics(endpoint, Encoding::Gzip).await;
         let cause = page.filter(Metrics::streams_backup).map(|_| {
@@ -106,6 +108,7 @@ impl Cluster {
             AlarmKind::NoSpace => AlarmType::Nospace,
             AlarmKind::Corrupt => AlarmType::Corrupt,
         };
+
         let disarmed = self.ask_any(timeouts::CHANGE, async |mut client: Client| {
             let active = client.alarm(AlarmAction::Get, kind, None).await?;
             let named = active.alarms().iter().filter(|entry| entry.alarm() == kind);
@@ -120,6 +123,7 @@ impl Cluster {
             }
             Ok(staying.is_empty())
         });
+
         let is_over = disarmed.await.map_err(|error| failure(action, &error))?;
         if is_over { Ok(()) } else { Err(Disturbance::Corrupt.finding()) }
     }
@@ -134,10 +138,12 @@ pub(super) fn failure(action: &Action, error: &Error) -> Finding {
         return Finding::error("E0427", format!("{} is not done yet: {message}", action.doing()))
             .detail("etcd continues the operation in the background; `--step-timeout` sets how long etcdplan waits");
     }
+
     let is_cut_off = matches!(code, Code::DeadlineExceeded | Code::Unavailable | Code::Cancelled);
     if is_cut_off || message.contains("transport error") {
         return not_done_yet(&message);
     }
+
     let refusal = Finding::refusal(
         "E0425",
         format!("etcd refuses the request for {}: {message}", action.doing()),

@@ -25,9 +25,11 @@ const REFUSALS: [&str; 7] = [
 ];
 
 impl Cluster {
-    /// etcd's refusal, if the user lacks the role `root`. Only that role may ask for a hash, and etcd computes none for a future
-    /// revision. A call that goes through raft would prove nothing: during an alarm, older versions of etcd apply it
-    /// without checking the user.
+    /// Returns etcd's refusal if the user lacks the `root` role.
+    ///
+    /// The test requests the hash of a future revision: only that role may ask, and etcd computes nothing. A call that
+    /// goes through raft would prove nothing: during an alarm, older versions of etcd apply it without checking the
+    /// user.
     pub(crate) async fn denies_root(&self) -> Option<String> {
         let hash = async |mut client: Client| client.hash_kv(i64::MAX).await;
         for endpoint in self.endpoints() {
@@ -54,6 +56,7 @@ impl Cluster {
         let target = find(member);
         let (id, urls) =
             arguments(call, target, find).map_err(|problem| refused(call, member, &problem))?;
+
         let via = choose_server(live, call, target, &self.state().refusals);
         let endpoint = via.and_then(|via| via.endpoint.as_ref());
         let endpoint = endpoint
@@ -61,6 +64,7 @@ impl Cluster {
         if let MemberCall::UpdatePeerUrls { .. } = call {
             self.forget_pages();
         }
+
         let sent = self.ask(endpoint, timeouts::CHANGE, async |mut client: Client| match call {
             MemberCall::AddLearner { .. } => {
                 let as_learner = MemberAddOptions::new().with_is_learner();
@@ -87,17 +91,20 @@ impl Cluster {
             }
         });
         let sent = sent.await;
+
         let is_refused =
             matches!(&sent, Err(error) if error_message(error).starts_with("etcdserver: "));
         if let Some(removed) = target.filter(|_| *call == MemberCall::Remove && !is_refused) {
             let place = removed.endpoint.clone().map(|endpoint| (removed.id, endpoint));
             self.state().removed.extend(place);
         }
+
         sent.map_err(|error| {
             let message = error_message(&error);
             if message.ends_with("unhealthy cluster") {
                 self.state().refusals.extend(via.map(|via| (via.id, Instant::now())));
             }
+
             // Logins fail while there is no leader. That is temporary, so it is not a refusal.
             if is_auth_error(&message) && !self.is_logged_out(endpoint) {
                 refused(call, member, &message).help("log in as a user with the `root` role")
@@ -127,8 +134,8 @@ fn refused(call: &MemberCall, member: &Name, message: &str) -> Finding {
     Finding::refusal("E0425", format!("etcd refuses {call} {member}: {message}"))
 }
 
-/// A failed leadership transfer is not retried: each attempt can block writes for 1 to 2 s while the old
-/// leader tries to hand over.
+/// Builds the refusal for a failed leadership transfer. It is not retried: each attempt can block writes for 1 to 2 s
+/// while the old leader tries to hand over.
 fn not_elected(leader: &Name, to: &Name) -> Finding {
     Finding::refusal("E0322", format!("{to} did not take over leadership from {leader}"))
         .help(format!("check that {to} and all other members reach each other"))
@@ -169,6 +176,7 @@ fn choose_server<'a>(
     if matches!(call, MemberCall::Promote | MemberCall::MoveLeader { .. }) {
         return live.member(live.leader?);
     }
+
     // Prefer the leader. A follower forwards the call, and if that connection breaks, the kernel delivers the
     // call when the network recovers, long after our timeout. The next choice is the longest-running voter:
     // etcd adds and removes members only through a member that has been connected to its peers for 5 s

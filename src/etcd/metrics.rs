@@ -58,7 +58,7 @@ const OF_PROCESS: [&str; 9] = [
 pub(super) const STARTED_CALLS: &str = "grpc_server_started_total{";
 pub(super) const SUCCESSFUL_CALLS: &str = "grpc_server_handled_total{grpc_code=\"OK\",";
 
-/// Marks the series about backups among those of all gRPC calls. They are kept too.
+/// The label that selects the series about backups from those of all gRPC calls. These series are kept too.
 const BACKUP_CALLS: &str = "grpc_method=\"Snapshot\"";
 
 pub(super) const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
@@ -68,7 +68,8 @@ const SCRAPES: &str = "promhttp_metric_handler_requests_total{code=\"200\"}";
 const RECEIVED_BYTES: &str = "etcd_network_peer_received_bytes_total";
 pub(super) const ROUND_TRIP: &str = "etcd_network_peer_round_trip_time_seconds";
 
-/// A WAL fsync of this length explains why a member answers late. etcd's mixin warns from here on.
+/// The WAL fsync duration that counts as a disk stall, and explains late answers. etcd's monitoring mixin warns at this
+/// value.
 const STALL: Duration = Duration::from_millis(500);
 
 /// The error that `Status` lists when the member has no leader.
@@ -82,7 +83,8 @@ const MAX_AGE: Duration = Duration::from_millis(250);
 /// reads a fresh page.
 const LEADER_MAX_AGE: Duration = Duration::from_millis(100);
 
-/// The wanted values by their series: `etcd_network_active_peers{Local="8e9e05c52164694d",Remote="91bc3c398fb3c146"}`.
+/// The values of a metrics page, keyed by series, such as
+/// `etcd_network_active_peers{Local="8e9e05c52164694d",Remote="91bc3c398fb3c146"}`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Metrics(BTreeMap<String, f64>);
 
@@ -127,7 +129,7 @@ impl Metrics {
         Self::parse(page, &[])
     }
 
-    /// Also keeps what the process uses, and the calls of its clients.
+    /// Parses a page like `read`, but also keeps the series about resource use and client calls.
     pub(super) fn read_with_process(page: &str) -> Option<Self> {
         Self::parse(page, &OF_PROCESS)
     }
@@ -180,7 +182,7 @@ impl Metrics {
         ProcessCounters { cpu_time: self.duration(CPU_TIME), scrapes: self.number(SCRAPES) }
     }
 
-    /// How large the database may become; `None`: it has no limit.
+    /// Returns the database quota, or `None` if it is disabled or not reported.
     pub(super) fn quota(&self) -> Option<Size> {
         self.number("etcd_server_quota_backend_bytes").map(Size)
     }
@@ -222,13 +224,13 @@ impl Metrics {
         calls("grpc_server_started_total") > calls("grpc_server_handled_total")
     }
 
-    /// The [`STARTED_CALLS`] or [`SUCCESSFUL_CALLS`] of a gRPC method.
+    /// Returns the number of calls of a gRPC method. `kind` is [`STARTED_CALLS`] or [`SUCCESSFUL_CALLS`].
     pub(super) fn calls(&self, kind: &str, method: &str) -> Option<u64> {
         let prefix = format!("{kind}grpc_method=\"{method}\"");
         self.number(self.0.keys().find(|series| series.starts_with(&prefix))?)
     }
 
-    /// Says that the member's disk has stalled, if it has since the process started.
+    /// Describes the longest disk stall since the process started, if there was one.
     pub(super) fn disk_stall(&self) -> Option<String> {
         let longest = self.histogram(WAL_FSYNC, None)?.longest().filter(|time| *time >= STALL)?;
         Some(format!(
@@ -237,7 +239,7 @@ impl Metrics {
         ))
     }
 
-    /// A histogram of durations. Those about the network have one for each `peer`.
+    /// Reads a histogram of durations. Network metrics have one histogram for each `peer`.
     pub(super) fn histogram(&self, name: &str, peer: Option<MemberId>) -> Option<Histogram> {
         let (sum, bucket) = match peer {
             Some(MemberId(id)) => (
@@ -246,6 +248,7 @@ impl Metrics {
             ),
             None => (format!("{name}_sum"), format!("{name}_bucket{{le=\"")),
         };
+
         let bounds = self.0.keys().filter_map(|series| {
             let bound = series.strip_prefix(&bucket)?.strip_suffix("\"}")?.parse().ok()?;
             // The last bound is `+Inf`.
@@ -269,8 +272,10 @@ impl Metrics {
         self.number("etcd_debugging_snap_save_total_duration_seconds_count")
     }
 
-    /// Most fields of `Status`, for a user who may not call it: it needs the role `root` in 3.4 from 3.4.42, in
-    /// 3.5.28 to 3.5.31, and in 3.6.0 to 3.6.11. A follower's metrics do not name its leader.
+    /// Builds most of a `Status` response from the metrics, for a user who may not make that call.
+    ///
+    /// It needs the `root` role in 3.4 from 3.4.42, in 3.5.28 to 3.5.31, and in 3.6.0 to 3.6.11. A follower's metrics
+    /// do not name its leader.
     pub(super) fn status(&self) -> Option<PbStatusResponse> {
         let is_set = |name| self.number(name).map(|value| value == 1);
         let id = self.owner()?;
@@ -278,6 +283,7 @@ impl Metrics {
             if is_set("etcd_server_has_leader")? { vec![] } else { vec![NO_LEADER.into()] };
         let revision =
             self.number("etcd_debugging_mvcc_current_revision").unwrap_or_default().cast_signed();
+
         Some(PbStatusResponse {
             errors,
             version: self.labels("server_version").next()?.to_owned(),
@@ -306,7 +312,7 @@ impl Metrics {
         series.filter_map(move |(series, _)| series.split_once(&label)?.1.split('"').next())
     }
 
-    /// A whole number, which the page writes as `1.79753001383e+09`.
+    /// Reads a series as a whole number. The page may write it as `1.79753001383e+09`.
     pub(super) fn number(&self, name: &str) -> Option<u64> {
         self.duration(name).map(|seconds| seconds.as_secs())
     }

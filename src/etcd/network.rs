@@ -24,7 +24,7 @@ use super::timeouts::{self, CONNECT};
 use crate::base::finding::{Finding, code};
 use crate::base::url::Url;
 
-/// How hyper's error for a connection that could not be made begins.
+/// The prefix of hyper's error message for a failed connection attempt.
 pub(super) const CONNECT_ERROR: &str = "tcp connect error";
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -33,21 +33,22 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// Carries connections to ports that this machine cannot reach.
 pub(crate) trait Tunnels: fmt::Debug + Send + Sync {
-    /// Does the slow work, such as a login, so that it does not count against the time limit of a request.
+    /// Sets up the tunnel to a URL in advance, so that slow work such as a login does not count against a request's
+    /// timeout.
     fn prepare<'a>(&'a self, url: &'a Url) -> BoxFuture<'a, ()>;
 
-    /// Connects to the port of a URL. Each way there may take `limit`.
+    /// Connects to the port of a URL. `limit` applies to each route that is tried.
     fn open<'a>(
         &'a self,
         url: &'a Url,
         limit: Duration,
     ) -> BoxFuture<'a, Result<Box<dyn Stream>, TunnelError>>;
 
-    /// The addresses of a host name, as the far side sees them. `None`: they are unknown.
+    /// Resolves a host name at the far end of a tunnel. Returns `None` if its addresses are unknown.
     fn resolve<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Option<BTreeSet<IpAddr>>>;
 }
 
-/// Why a tunnel gives no connection.
+/// Why a connection through a tunnel failed.
 #[derive(Clone, Debug)]
 pub(crate) enum TunnelError {
     /// The member's host says that nothing listens on the port.
@@ -56,7 +57,7 @@ pub(crate) enum TunnelError {
     Broken(Finding),
 }
 
-/// What an attempt to connect has found. Of several addresses, the last in this order counts.
+/// The result of a connection attempt. For a host with several addresses, the latest variant in this order wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Port {
     /// Nothing has answered in time, or the tunnel is broken.
@@ -90,7 +91,7 @@ impl Network {
         }
     }
 
-    /// Why the last attempt has not got as far as the port of a URL, if a tunnel is the cause.
+    /// Returns the tunnel's error if the last connection attempt to a URL failed because of its tunnel.
     pub(super) fn broken_tunnel(&self, url: &Url) -> Option<Finding> {
         self.broken().get(url).cloned()
     }
@@ -99,7 +100,8 @@ impl Network {
         self.open(url, CONNECT).await.err().unwrap_or(Port::Open)
     }
 
-    /// Opens a plain connection. `wait` is for a firewall that hides the port, which a tunnel passes.
+    /// Opens a connection without TLS. `wait` limits only a direct connection, which a firewall may silently drop. A
+    /// tunnel bypasses the firewall.
     pub(super) async fn open(&self, url: &Url, wait: Duration) -> Result<Box<dyn Stream>, Port> {
         let Some(tunnels) = &self.tunnels else { return open_directly(url, wait).await };
         self.open_through(&**tunnels, url).await.map_err(|error| match error {
@@ -129,12 +131,13 @@ impl Network {
         opened
     }
 
-    /// A connection for requests.
+    /// Opens a connection for gRPC or HTTP requests.
     async fn connect(self, uri: Uri) -> Result<Box<dyn Stream>, BoxError> {
         if let Some(tunnels) = &self.tunnels {
             let opened = self.open_through(&**tunnels, &Url::observed(&uri.to_string())).await;
             return Ok(opened.map_err(NotConnected::from)?);
         }
+
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
@@ -162,6 +165,7 @@ async fn open_directly(url: &Url, wait: Duration) -> Result<Box<dyn Stream>, Por
     let Ok(Ok(addresses)) = timeout(CONNECT, lookup_host((url.host(), port))).await else {
         return Err(Port::Closed);
     };
+
     let mut attempts: FuturesUnordered<_> =
         addresses.map(|address| timeout(wait, TcpStream::connect(address))).collect();
     let mut port = if attempts.is_empty() { Port::Closed } else { Port::Silent };
@@ -197,7 +201,7 @@ impl Connection for Box<dyn Stream> {
     }
 }
 
-/// A tunnel's error in the shape of hyper's, so that both are diagnosed alike.
+/// A tunnel error that is formatted like hyper's connection errors, so that both are diagnosed alike.
 #[derive(Debug)]
 struct NotConnected(io::Error);
 

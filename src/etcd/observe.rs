@@ -35,6 +35,7 @@ impl Cluster {
         let mut urls: BTreeSet<Url> = self.endpoints().into_iter().collect();
         urls.extend(endpoints.iter().chain(members).cloned());
         urls.retain(|url| !self.state().removed.values().any(|removed| removed == url));
+
         let connections = self.leader_connections();
         let mut clients = self.ask_all(urls.clone()).await;
         if connections.is_some() && connections != self.leader_connections() {
@@ -42,10 +43,12 @@ impl Cluster {
             self.forget_pages();
             clients = self.ask_all(urls).await;
         }
+
         let (cluster, endpoints) = (*cluster, endpoints.clone());
         let earlier = self.state().members.clone();
         let mut answers = Answers { cluster, endpoints, clients, earlier, ..Answers::default() };
         answers.is_tunnelled = self.connector.network.is_tunnelled();
+
         let nameless = interpret::nameless(&answers);
         self.ask_undecided(&mut answers).await;
         // The new answers may have supplied a name and client URLs that the first member lists lacked. Ask
@@ -53,14 +56,17 @@ impl Cluster {
         if interpret::nameless(&answers) < nameless {
             self.ask_undecided(&mut answers).await;
         }
+
         answers.traffic = self.state().traffic.clone();
         let mut seen = interpret::observation(&answers);
+
         let mut hidden = seen.as_ref().map(urls_of_impersonated).unwrap_or_default();
         hidden.retain(|url| !answers.clients.contains_key(url));
         if !hidden.is_empty() {
             answers.clients.extend(self.ask_all(hidden).await);
             seen = interpret::observation(&answers);
         }
+
         log_dropped(&answers, seen.as_ref().ok());
         self.remember(&answers, seen.as_ref().ok());
         seen.map(|seen| Observation { observed_at, ..seen })
@@ -76,7 +82,8 @@ impl Cluster {
         self.state().process_counters.get(&member).copied().unwrap_or_default()
     }
 
-    /// Begins to poll the ports of the lost members, so that their timeouts are in when an observation needs them.
+    /// Begins to poll the ports of the lost members, so that the attempts have already timed out when an observation
+    /// needs them.
     pub(super) fn watch_lost_members(&self) {
         let is_lost =
             |member: &&LiveMember| member.health == Health::Unknown || !member.health.may_run();
@@ -87,7 +94,7 @@ impl Cluster {
         }
     }
 
-    /// Whether no host answers at any client URL of a member that is watched.
+    /// Whether the background polls of all of a member's client URLs time out. False for a member that is not polled.
     pub(crate) async fn is_silent(&self, member: &LiveMember) -> bool {
         let ports = join_all(member.client_urls.iter().map(|url| self.silent.is_silent(url))).await;
         !ports.is_empty() && !ports.contains(&false)
@@ -100,7 +107,7 @@ impl Cluster {
         self.forget_pages();
     }
 
-    /// Asks the leader first.
+    /// Whether the cluster currently lists a member as a learner. The leader is asked first.
     pub(crate) async fn is_learner(&self, member: MemberId) -> bool {
         let list = async |mut client: Client| client.member_list().await;
         let list = self.ask_any(timeouts::ANSWER, list).await;
@@ -115,6 +122,7 @@ impl Cluster {
         timeout(limit, header).await.ok()??.parse().ok()
     }
 
+    /// Queries the client URLs and probes the peer ports of the members whose health needs more evidence.
     async fn ask_undecided(&self, answers: &mut Answers) {
         let undecided = self.undecided(answers);
         let urls = |urls: fn(&PbMember) -> &Vec<String>| -> BTreeSet<Url> {
@@ -123,6 +131,7 @@ impl Cluster {
         let mut clients = urls(|member| &member.client_ur_ls);
         clients.retain(|url| !answers.clients.contains_key(url));
         let peers = urls(|member| &member.peer_ur_ls);
+
         let (clients, open_ports) = join(self.ask_all(clients), self.open_ports(peers)).await;
         answers.clients.extend(clients);
         answers.open_ports = open_ports;
@@ -143,6 +152,7 @@ impl Cluster {
         members
     }
 
+    /// Updates the client's connections, caches and timeouts after an observation.
     fn remember(&self, answers: &Answers, seen: Option<&Observation>) {
         let answered = |url: &Url| answers.clients.get(url).is_some_and(Result::is_ok);
         let mut state = self.state();
@@ -151,15 +161,18 @@ impl Cluster {
         if !seen.is_some_and(|seen| seen.members.iter().all(is_in_order)) {
             state.pages.clear();
         }
+
         // Reconnect to endpoints that did not answer: a broken connection can hang forever.
         state.clients.retain(|url, _| answered(url));
         state.removed.retain(|_, url| !answered(url));
+
         let late = answers.clients.iter().filter(|(_, answer)| is_late(answer));
         state.patience.record_late(late.map(|(url, _)| url));
         state.awaits_silence = interpret::awaits_silence(answers);
         state.silence = interpret::silence(answers);
         state.broken_links = interpret::broken_links(answers);
         state.databases = seen.map(|seen| databases(answers, seen)).unwrap_or_default();
+
         if let Some(seen) = seen {
             let mut members: Vec<_> = seen.members.iter().collect();
             members.sort_by_key(|member| (!seen.leads(member), member.health != Health::Healthy));
@@ -188,7 +201,7 @@ impl Cluster {
     }
 }
 
-/// Logs each endpoint from which the observation has taken nothing.
+/// Logs each endpoint whose answer the observation did not use, and why.
 fn log_dropped(answers: &Answers, seen: Option<&Observation>) {
     let members = || seen.iter().flat_map(|seen| &seen.members);
     for (url, answer) in &answers.clients {
@@ -246,7 +259,7 @@ fn endpoints(member: &LiveMember) -> Vec<Url> {
     member.endpoint.clone().map_or_else(advertised, |endpoint| vec![endpoint])
 }
 
-/// The likely client URLs of the members that are listed with those of a peer.
+/// Guesses the real client URLs of the members that are listed with a peer's client URLs.
 fn urls_of_impersonated(live: &Observation) -> BTreeSet<Url> {
     let all = live.members.iter().filter(|member| member.is_impersonated(&live.members));
     all.filter_map(|it| Some(it.client_urls.first()?.on_host(it.peer_urls.first_host()))).collect()

@@ -8,7 +8,7 @@
 //! | to its leader: answers to raft's heartbeats | every 100 ms, and for each linearizable read | its id |
 //! | to every member: the link's heartbeats | every 1.7 s | `From="0"` |
 //!
-//! So a follower's counter for another follower stands still although both are well.
+//! So a follower's counter for another follower stays unchanged although both are healthy.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,26 +22,27 @@ use super::metrics::Metrics;
 use crate::cluster::member::MemberId;
 use crate::evidence::silence::{Received, Silence};
 
-/// How long a counter must stand still. This is etcd's own read timeout between peers: three heartbeats of a link.
+/// How long a counter must stay unchanged to count as silent. This is etcd's own read timeout between peers: three
+/// heartbeats of a link.
 pub(super) const SILENCE: Duration = Duration::from_secs(5);
 
-/// What is known of the bytes that the members receive.
+/// The history of the members' counters of received bytes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Traffic {
     /// The counters of each member whose metrics were read.
     members: BTreeMap<MemberId, Counters>,
-    /// The silence that an earlier command has waited for.
+    /// The counter values from an earlier command that already waited for them to stay unchanged.
     pub(super) earlier: Silence,
 }
 
-/// What a counter shows. Of several counters, the last in this order counts.
+/// Whether a counter of received bytes still grows. For several counters, the latest variant in this order wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Flow {
-    /// It has stood still for [`SILENCE`].
+    /// The counter has been unchanged for [`SILENCE`].
     Silent,
-    /// It has not moved, but was not watched for long enough.
+    /// The counter is unchanged, but was not watched for long enough.
     Undecided,
-    /// It has moved, or there is no counter to go by.
+    /// The counter has changed, or there is none.
     NotSilent,
 }
 
@@ -56,7 +57,8 @@ struct Counters {
     by_sender: BTreeMap<MemberId, Counter>,
 }
 
-/// Readings are compared only if this is the same: a new process counts from zero, and only a leader gets answers.
+/// Identifies a process and its period under one leader. Readings are compared only within such a period: a new process
+/// counts from zero, and only a leader gets answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Tenure {
     started_at: u64,
@@ -72,24 +74,26 @@ struct Counter {
 }
 
 impl Cluster {
-    /// Reads the counters at all known endpoints, so that the time of silence can pass during other work.
+    /// Reads the counters at all configured endpoints early, so that the wait for silence overlaps with other work.
     pub(crate) async fn count_traffic(&self) {
         let named = self.settings.endpoints.iter().chain(&self.settings.members);
         let pages = named.filter(|url| !url.is_socket());
         join_all(pages.map(|url| self.read_metrics(url, Encoding::Gzip))).await;
     }
 
-    /// Whether a member of the last observation will count as silent if the counters stand still a little longer.
+    /// Whether a member of the last observation will count as silent if the counters stay unchanged a little longer.
     pub(crate) fn awaits_silence(&self) -> bool {
         self.state().awaits_silence
     }
 
-    /// The silence that the last observation rests on. It is empty if there is a leader, or if no member is silent.
+    /// Returns the counter values by which the last observation found a member silent. They are empty if there is a
+    /// leader, or if no member is silent.
     pub(crate) fn silence(&self) -> Silence {
         self.state().silence.clone()
     }
 
-    /// Continues the silence that an earlier command has seen. It lasts for as long as the counters are the same.
+    /// Adopts the counter values from an earlier command. While they stay the same, they count as silent without
+    /// another wait.
     pub(crate) fn continue_silence(&self, earlier: &Silence) {
         self.state().traffic.earlier = earlier.clone();
     }
@@ -106,23 +110,26 @@ impl Traffic {
             (sender, unchanged.unwrap_or(Counter { bytes, since: arrived }))
         });
         let by_sender = by_sender.collect();
+
         let began = earlier.map_or(arrived, |earlier| earlier.began);
         self.members.insert(owner, Counters { tenure, began, read_at: requested, by_sender });
     }
 
-    /// What the member with this page receives from anyone, the links' heartbeats included.
+    /// Whether the member with this page still receives any peer traffic, including the links' heartbeats.
     pub(super) fn in_all(&self, page: &Metrics) -> Flow {
         let earlier = page.owner().and_then(|owner| self.earlier.0.get(&owner));
         if earlier.is_some_and(|earlier| Some(*earlier) == received(page)) {
             return Flow::Silent;
         }
+
         let flows = self
             .counters(page)
             .and_then(|all| all.by_sender.values().map(|counter| all.flow(*counter)).max());
         flows.unwrap_or(Flow::NotSilent)
     }
 
-    /// The raft messages that the member with this page receives from a peer. `None`: it has counted none.
+    /// Whether the member with this page still receives raft messages from a peer. Returns `None` if it has no counter
+    /// for that peer.
     pub(super) fn of_peer(&self, page: &Metrics, peer: MemberId) -> Option<Flow> {
         let all = self.counters(page)?;
         Some(all.flow(*all.by_sender.get(&peer)?))
@@ -133,7 +140,7 @@ impl Traffic {
     }
 }
 
-/// All that the process with this page has received. `None`: it has no counter.
+/// Returns the total bytes that the process with this page has received from peers, or `None` if it has no counter.
 pub(super) fn received(page: &Metrics) -> Option<Received> {
     let bytes = page.received_bytes().map(|(_, bytes)| bytes).reduce(u64::wrapping_add)?;
     Some(Received { started_at: page.started_at()?, bytes })

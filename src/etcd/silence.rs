@@ -11,7 +11,7 @@ use super::network::{Network, Port};
 use super::timeouts::CONNECT;
 use crate::base::url::Url;
 
-/// For how long after its beginning an attempt without an answer counts: until the next one should have ended.
+/// How long an unanswered attempt stays valid, counted from its start. By then the next attempt should have ended.
 const RECENT: Duration = CONNECT.saturating_mul(2).saturating_add(Duration::from_millis(250));
 
 /// The ports that are polled, each with its last attempt. A poll ends with its first answer, or when this is dropped.
@@ -53,6 +53,7 @@ impl SilentPorts {
         if self.is_silent(url).await {
             return Port::Silent;
         }
+
         let port = self.network.try_port(url).await;
         if port == Port::Silent {
             self.record_timeout(url);
@@ -60,7 +61,8 @@ impl SilentPorts {
         port
     }
 
-    /// Waits for the attempt under way if the one before is too old, as after this process was suspended.
+    /// Returns the latest result for a polled port. Waits for the current attempt if the previous one is too old, as
+    /// after this process was suspended.
     async fn latest(&self, url: &Url) -> Option<Port> {
         let mut attempts = self.polls().get(url)?.clone();
         let counts = |last: &Option<Attempt>| {

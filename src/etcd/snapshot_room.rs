@@ -1,4 +1,4 @@
-//! Watches a member's room while it sends a snapshot.
+//! Watches the growth of a member's database while it sends a snapshot.
 //!
 //! A snapshot is one long read transaction. Until it ends, etcd reuses no page that a compaction has freed, so a database
 //! that was steady grows with every write.
@@ -19,7 +19,8 @@ use crate::cluster::observation::{Disturbance, Observation};
 const INTERVAL: Duration = Duration::from_millis(200);
 
 impl Cluster {
-    /// Returns a warning once the member that snapshots come from has used up half of its room. Never returns otherwise.
+    /// Returns a warning once the snapshot's source member has used half of the space that it had left. Never returns
+    /// otherwise.
     pub(crate) async fn room_runs_out(&self, live: &Observation) -> Finding {
         match Box::pin(self.watch_room(live)).await {
             Some(warning) => warning,
@@ -27,18 +28,21 @@ impl Cluster {
         }
     }
 
-    /// `None`: there is nothing to watch.
+    /// Polls the source member during a snapshot, and returns a warning once its database has grown past the safe
+    /// limit. Returns `None` if it cannot or need not be monitored.
     async fn watch_room(&self, live: &Observation) -> Option<Finding> {
         // The alarm blocks all writes that need room.
         if live.disturbances.contains_key(&Disturbance::NoSpace) {
             return None;
         }
+
         let (member, endpoint) = backup_source(live).ok()?;
         let before = self.databases().get(member)?.in_use;
         let file = member.db_size?;
         let limit = most_allowed(before, file, member.quota);
         // A large value needs adjacent pages, so a file with scattered free pages grows while little of it is in use.
         let file_limit = most_allowed(file, file, member.quota);
+
         sleep(INTERVAL).await;
         // On the connection of the snapshot, each answer would wait behind megabytes of data.
         let watcher = self.with_settings(self.settings.clone()).ok()?;
@@ -59,6 +63,7 @@ impl Cluster {
                 _ => sleep(INTERVAL).await,
             }
         };
+
         let quota = match member.quota {
             Some(quota) => format!("its quota is {quota}"),
             None => "its quota is not known".to_owned(),
@@ -72,7 +77,7 @@ impl Cluster {
     }
 }
 
-/// Runs `work`, and reports the warning at once if it comes meanwhile.
+/// Runs `work`, and calls `report` at once if `warning` completes in the meantime.
 pub(crate) async fn with_warning<T>(
     work: impl Future<Output = T>,
     warning: impl Future<Output = Finding>,
@@ -89,8 +94,10 @@ pub(crate) async fn with_warning<T>(
     }
 }
 
-/// How far a database's file, or the part of it in use, may grow during a snapshot. The other half of the room is for the
-/// writes that arrive until the snapshot has ended. Without a quota, only the free pages of the file are known to be room.
+/// Returns the size that a database's file, or the part in use, may reach during a snapshot: halfway to the quota.
+///
+/// The other half is for the writes that arrive until the snapshot ends. Without a quota, only the file's free pages
+/// are known to be available.
 fn most_allowed(Size(before): Size, file: Size, quota: Option<Size>) -> Size {
     let Size(full) = quota.unwrap_or(file);
     Size(before + full.saturating_sub(before) / 2)

@@ -23,7 +23,7 @@ pub(super) const KEY: Duration = Duration::from_secs(3);
 /// The login timeout. A login takes 60 ms, longer during an election, and never succeeds without a quorum.
 pub(super) const LOGIN: Duration = Duration::from_secs(3);
 
-/// The same for a member that has a leader, but may be short of CPU.
+/// The login timeout for a member that has a leader, but may be short of CPU.
 pub(super) const SLOW_LOGIN: Duration = Duration::from_secs(15);
 
 /// The timeout of a membership call. etcd sets none, so without a quorum a call would wait forever. A
@@ -37,7 +37,7 @@ const NEW_CHANCE: u32 = 8;
 /// up every observation of a run.
 #[derive(Debug, Default)]
 pub(super) struct Patience {
-    /// The quickest answer of each endpoint, which is at least one round trip.
+    /// The shortest response time of each endpoint, which is at least one round trip.
     quickest: BTreeMap<Url, Duration>,
     /// For how many observations in a row each endpoint has let a request time out.
     late: BTreeMap<Url, u32>,
@@ -50,12 +50,12 @@ impl Patience {
         if is_late { self.short_limit() } else { ANSWER }
     }
 
-    /// The limit for a process that may well hang.
+    /// Returns the shorter timeout for a process that is likely to hang.
     pub(super) fn short_limit(&self) -> Duration {
         ANSWER.min(ANSWER_AGAIN + self.new_connection())
     }
 
-    /// Three round trips to the farthest member.
+    /// Estimates the time to open a connection: three round trips to the farthest member.
     pub(super) fn new_connection(&self) -> Duration {
         3 * self.quickest.values().max().copied().unwrap_or_default()
     }

@@ -47,6 +47,7 @@ impl Tls {
             .map_err(|error| Finding::error("E0450", format!("TLS is not available: {error}")))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(Verifier::new(&trust, None)));
+
         let (config, own) = match (&settings.cert_file, &settings.key_file) {
             (None, None) => (config.with_no_client_auth(), Vec::new()),
             (Some(certificate), Some(key)) => {
@@ -60,6 +61,7 @@ impl Tls {
                     .help(Remedy::NameKeyPair));
             }
         };
+
         Ok(Self { config, trust, own, handshakes: Arc::default() })
     }
 
@@ -97,6 +99,7 @@ pub(super) fn parsed(chain: &[CertificateDer<'_>]) -> Vec<Certificate> {
     chain.iter().filter_map(|der| Certificate::from_der(der)).collect()
 }
 
+/// Loads the trusted CAs from the CA file, or else from the system.
 fn trust(settings: &Settings, files: &PemFiles) -> Result<TrustStore, Finding> {
     let (mut roots, mut named) = (RootCertStore::empty(), Vec::new());
     match &settings.ca_file {

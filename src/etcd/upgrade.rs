@@ -43,6 +43,7 @@ impl Cluster {
         let answers: Vec<_> = self.v2_keys(&before(WITHOUT_V2)).await;
         let mut worst_first = [V2Keys::Present, V2Keys::Absent, V2Keys::NotServed].into_iter();
         let v2_keys = worst_first.find(|keys| answers.iter().any(|answer| answer.keys == *keys));
+
         let mut running = live.members.iter().filter_map(|member| member.version);
         let is_asked = running.any(|from| {
             crosses(from, to, NEW_AUTHENTICATION) || arrives(from, to, WITH_GUARDED_CALLS)
@@ -78,6 +79,7 @@ impl Cluster {
         for member in members {
             waiting.push((member, self.raft_snapshots(member).await));
         }
+
         while !waiting.is_empty() {
             on_progress(appended);
             if appended > 3 * DEFAULT_SNAPSHOT_COUNT {
@@ -88,6 +90,7 @@ impl Cluster {
                 ))
                 .help("restart each of these members with its current etcd version and a lower `ETCD_SNAPSHOT_COUNT`"));
             }
+
             appended += self.append_entries(BETWEEN_READS).await?;
             for (member, before) in std::mem::take(&mut waiting) {
                 let has_one = match before {
@@ -98,6 +101,7 @@ impl Cluster {
                 waiting.extend((!has_one).then_some((member, before)));
             }
         }
+
         Ok(appended)
     }
 
@@ -115,7 +119,8 @@ impl Cluster {
         Ok(appended)
     }
 
-    /// Listing the alarms goes through raft. It needs no permission and no space, and raises no revision.
+    /// Appends a raft entry that changes nothing, by listing the alarms. That call needs no permission and no space,
+    /// and raises no revision.
     pub(crate) async fn append_entry(&self) -> Result<(), Error> {
         let list =
             async |mut client: Client| client.alarm(AlarmAction::Get, AlarmType::None, None).await;

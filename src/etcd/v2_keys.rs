@@ -9,7 +9,7 @@ use crate::cluster::observation::Observation;
 use crate::evidence::v2::{V2Keys, V2KeysReport, WITHOUT_V2};
 
 impl Cluster {
-    /// The answer of each member that responded in this observation.
+    /// Asks each member that responded in `live` whether it has v2 keys.
     pub(crate) async fn v2_keys(&self, live: &Observation) -> Vec<V2KeysReport> {
         let answers = live.members.iter().map(async |member| {
             let endpoint = member.endpoint.as_ref()?;
@@ -25,6 +25,7 @@ impl Cluster {
     }
 }
 
+/// Finds out from the response to `/v2/keys/` whether there are v2 keys.
 fn in_listing(page: &str) -> V2Keys {
     match page.parse::<Value>().unwrap_or_default().get("node") {
         Some(root) if root.get("nodes").is_some() => V2Keys::Present,

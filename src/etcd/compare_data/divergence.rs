@@ -21,7 +21,8 @@ use crate::cluster::member::{MemberId, Role};
 use crate::cluster::observation::LiveMember;
 use crate::evidence::comparison::{Agreement, DataGroup};
 
-/// A proof needs one sample before and one after the sample that it uses, and a suspicion must repeat.
+/// The minimum number of samples for finding a difference. A proof needs one sample before and one after the sample
+/// that it uses, and a suspicion must repeat.
 pub(super) const FEWEST_SAMPLES: usize = 3;
 
 /// What one member has reported about its data.
@@ -32,7 +33,7 @@ pub(super) struct Replica<'a> {
     /// One sample for each round of requests.
     pub samples: Vec<Sample>,
     pub hash: Option<Hash>,
-    /// The member denied this user the permission to request a hash.
+    /// Whether the member denied this user the permission to request a hash.
     pub is_denied: bool,
     /// The error after which the member was not asked again.
     pub error: Option<String>,
@@ -44,7 +45,7 @@ pub(super) struct Sample {
     pub revision: u64,
     pub applied: u64,
     pub committed: u64,
-    /// The sample comes from `/metrics`, where the indexes may also be older than the revision.
+    /// Whether the sample comes from `/metrics`, where the indexes may also be older than the revision.
     pub is_from_metrics: bool,
 }
 
@@ -120,6 +121,7 @@ pub(super) fn groups(all: &[Replica<'_>]) -> Vec<DataGroup> {
     let Some((one, other)) = pairs(all).find(|(one, other)| differ(one, other)) else {
         return Vec::new();
     };
+
     let mut groups = vec![vec![one], vec![other]];
     for next in
         all.iter().filter(|replica| replica.member != one.member && replica.member != other.member)
@@ -133,6 +135,7 @@ pub(super) fn groups(all: &[Replica<'_>]) -> Vec<DataGroup> {
             (Some(_), Some(_)) => {}
         }
     }
+
     let described = |group: &Vec<&Replica<'_>>| DataGroup {
         members: group.iter().map(|replica| replica.member.id).collect(),
         evidence: group.iter().find_map(|replica| replica.evidence()).unwrap_or_default(),
@@ -171,7 +174,8 @@ impl<'a> Replica<'a> {
         })
     }
 
-    /// The revision in an answer. Behind a load balancer, the answer may be another member's.
+    /// Returns the revision in a response header. Fails if another member answered, as can happen behind a load
+    /// balancer.
     pub(super) fn revision_in(
         &self,
         header: Option<PbResponseHeader>,

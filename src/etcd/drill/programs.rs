@@ -14,24 +14,26 @@ use crate::base::version::Version;
 pub(crate) struct EtcdPrograms {
     pub(super) etcd: PathBuf,
     pub(super) version: Version,
-    /// etcdutl, or an older etcdctl.
+    /// The program that restores backups: etcdutl, or an older etcdctl.
     pub(crate) restorer: PathBuf,
 }
 
 impl EtcdPrograms {
-    /// Takes the programs that are named, and looks for the others beside etcd and on `PATH`.
+    /// Locates etcd and its restore tool. A program that is not given is searched for beside etcd and on `PATH`.
     pub(crate) async fn find(etcd: Option<&Path>, etcdutl: Option<&Path>) -> Result<Self, Finding> {
         let missing = |what: String| {
             Finding::error(code::NO_ETCD_FOR_DRILL, format!("a restore needs etcd's programs: {what}"))
                 .detail("the restore runs `etcd` and `etcdutl`; up to etcd 3.5, `etcdctl` can replace `etcdutl`")
                 .help("put them on `PATH`, or give the path of an etcd binary that has the other programs in its directory: `--etcd PROGRAM`")
         };
+
         let named = etcd.unwrap_or(Path::new("etcd"));
         let etcd =
             locate(named).ok_or_else(|| missing(format!("`{}` was not found", named.display())))?;
         let version = version(&etcd, "--version").await;
         let version = version
             .ok_or_else(|| missing(format!("`{}` does not print a version", etcd.display())))?;
+
         let restorer = match etcdutl {
             Some(named) => locate(named),
             None => snapshot_tool(etcd.parent()).await,
@@ -40,7 +42,8 @@ impl EtcdPrograms {
         Ok(Self { etcd, version, restorer })
     }
 
-    /// An older etcd may start on newer data, which proves nothing.
+    /// Fails if etcd's minor version is older than the backup needs. An older etcd may start on newer data, which
+    /// proves nothing.
     pub(super) fn check_version(
         &self,
         backup: &Path,
@@ -60,8 +63,8 @@ impl EtcdPrograms {
     }
 }
 
-/// The program that reads and restores backups: etcdutl from 3.5 on, and etcdctl up to 3.5. One in the `preferred`
-/// folder wins over those on `PATH`.
+/// Finds the program that reads and restores backups: etcdutl from 3.5 on, or etcdctl up to 3.5. The `preferred`
+/// directory is searched before `PATH`.
 pub(crate) async fn snapshot_tool(preferred: Option<&Path>) -> Option<PathBuf> {
     for folder in preferred.into_iter().chain([Path::new("")]) {
         if let Some(etcdutl) = locate(&folder.join("etcdutl")) {
@@ -78,8 +81,8 @@ pub(crate) async fn snapshot_tool(preferred: Option<&Path>) -> Option<PathBuf> {
     None
 }
 
-/// Runs one of etcd's programs without our environment, which may hold a password, or variables that conflict with
-/// the flags.
+/// Builds a command for one of etcd's programs with a minimal environment. Our own may hold a password, or variables
+/// that conflict with the flags.
 pub(crate) fn tool_command(program: &Path) -> Command {
     let mut command = Command::new(program);
     let inherited = ["PATH", "ETCD_UNSUPPORTED_ARCH"].map(|name| Some((name, env::var_os(name)?)));
@@ -98,7 +101,7 @@ fn locate(program: &Path) -> Option<PathBuf> {
     absolute(candidates.into_iter().find(|path| path.is_file())?).ok()
 }
 
-/// Reads `etcd Version: 3.5.30`, or `etcdctl version: 3.5.30`.
+/// Runs a program, and parses its version from a line such as `etcd Version: 3.5.30` or `etcdctl version: 3.5.30`.
 async fn version(program: &Path, argument: &str) -> Option<Version> {
     let stdout = tool_command(program).arg(argument).output().await.ok()?.stdout;
     String::from_utf8_lossy(&stdout)

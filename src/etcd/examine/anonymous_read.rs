@@ -11,15 +11,17 @@ use crate::etcd::{Cluster, Settings, timeouts};
 use crate::evidence::intent::LAST_APPLY_KEY;
 
 impl Cluster {
-    /// The client URL at which such a read succeeds. Settings would not tell: a CA file alone makes etcd check
-    /// certificates, and whether it has users is in its data.
+    /// Returns the client URL at which an anonymous read succeeds, if any. The settings cannot show this: a CA file
+    /// alone makes etcd check certificates, and its users are stored in its data.
     pub(super) async fn open_url(&self, member: &LiveMember) -> Option<Url> {
-        // A refusal is logged, which would mislead whoever looks for the fault of a member.
+        // Probe only healthy members: etcd logs a refusal, which would mislead someone who is looking for a fault.
         let endpoint = member.endpoint.as_ref().filter(|_| member.health == Health::Healthy)?;
+
         // A member may have a plain port beside the one with TLS.
         let is_plain =
             |url: &&Url| url.scheme() == Some(Scheme::Http) && url.host() == endpoint.host();
         let url = member.client_urls.iter().find(is_plain).unwrap_or(endpoint);
+
         let (endpoints, ca_file) =
             ([url.clone()].into_iter().collect(), self.settings.ca_file.clone());
         let anonymous = Settings { endpoints, ca_file, ..Settings::default() };
@@ -27,6 +29,7 @@ impl Cluster {
             Connector::new(self.connector.network.clone(), &anonymous, &self.files).ok()?;
         connector.network.prepare(url).await;
         let mut client = connector.client(url, None).await.ok()?;
+
         let options = GetOptions::new().with_serializable().with_count_only();
         let read =
             timeout(timeouts::ANSWER, client.get(LAST_APPLY_KEY, Some(options))).await.ok()?;

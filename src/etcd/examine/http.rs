@@ -14,10 +14,11 @@ use crate::etcd::metrics::Metrics;
 use crate::etcd::timeouts;
 use crate::evidence::histogram::Histogram;
 
-/// A prime, so that the pings do not keep step with the period of a CPU limit.
+/// The number of pings in a window. It is prime, so that they do not line up with the period of a CPU limit.
 pub(super) const PINGS: u32 = 37;
 
-/// etcd answers this with 404, from memory. `/version` would wait for the disk in etcd 3.6.
+/// The path that a ping requests. etcd answers it with 404, from memory. `/version` would wait for the disk in etcd
+/// 3.6.
 pub(super) const PING_PATH: &str = "/etcdplan-ping";
 
 pub(super) struct HttpPort {
@@ -26,22 +27,22 @@ pub(super) struct HttpPort {
     member: MemberId,
 }
 
-/// The metrics of one process, in order.
+/// The metrics pages that were read from one process during the window, oldest first.
 #[derive(Default)]
 pub(super) struct Readings {
     pub pages: Vec<Metrics>,
-    /// From the first page to the last.
+    /// The time from the first page to the last.
     pub span: Duration,
     /// How many pages did not come in time.
     pub missed: u32,
 }
 
-/// What a member's clock has shown.
+/// A reading of a member's clock.
 #[derive(Clone, Copy)]
 pub(super) struct Clock {
-    /// In seconds since 1970.
+    /// The member's time, in seconds since 1970.
     pub now: u64,
-    /// Of this machine's clock, at least.
+    /// The minimum by which the member's clock is ahead of this machine's. Negative if it is behind.
     pub ahead_seconds: i64,
 }
 
@@ -52,7 +53,7 @@ struct DebugVariables {
 }
 
 impl HttpPort {
-    /// The member's endpoint, unless only one of the `others` serves its metrics.
+    /// Finds the port that serves a member's metrics. Uses `endpoint`, unless only one of the `others` serves them.
     pub(super) async fn find(
         connector: &Connector,
         member: MemberId,
@@ -63,8 +64,9 @@ impl HttpPort {
         if others.is_empty() || usual.metrics().await.is_some() {
             return usual;
         }
+
         for url in others {
-            // ssh would take another address for another host, and try to log in there.
+            // ssh would treat a different address as a different host, and try to log in there.
             if connector.network.is_tunnelled() && url.host() != endpoint.host() {
                 continue;
             }
@@ -76,11 +78,12 @@ impl HttpPort {
         usual
     }
 
-    /// If the member restarts in the window, only the readings of the new process count.
+    /// Reads the metrics at regular intervals during the window. If the member restarts in the window, only the
+    /// readings of the new process count.
     pub(super) async fn readings(&self, window: Window) -> Readings {
         let (mut readings, mut first_at) = (Readings::default(), window.start);
         for reading in 0..=INTERVALS {
-            // A member that answers slowly gets fewer readings, and no longer window.
+            // A member that answers slowly gets fewer readings instead of a longer window.
             if reading < INTERVALS && Instant::now() > window.at(reading + 1, INTERVALS) {
                 continue;
             }
@@ -88,12 +91,14 @@ impl HttpPort {
             if reading == INTERVALS && readings.pages.is_empty() && readings.missed > 0 {
                 break;
             }
+
             sleep_until(window.at(reading, INTERVALS)).await;
             let began = Instant::now();
             let Some(page) = self.metrics().await else {
                 readings.missed += u32::from(began.elapsed() >= timeouts::ANSWER);
                 continue;
             };
+
             let now = Instant::now();
             readings.pages.retain(|earlier| earlier.started_at() == page.started_at());
             if readings.pages.is_empty() {
@@ -122,12 +127,13 @@ impl HttpPort {
         Histogram::from_times(times)
     }
 
-    /// etcd's arguments, which Go publishes.
+    /// Fetches etcd's command line, which Go publishes at `/debug/vars`.
     pub(super) async fn command_line(&self) -> Option<Vec<String>> {
         let page = self.connector.page(&self.url, "/debug/vars", Encoding::Gzip).await.ok()?;
         Some(serde_json::from_str::<DebugVariables>(&page).ok()?.cmdline)
     }
 
+    /// Reads the member's clock from the `Date` header of a response.
     pub(super) async fn clock(&self) -> Option<Clock> {
         let sent = seconds(&now())?;
         let date = timeout(timeouts::ANSWER, self.connector.header(&self.url, PING_PATH, "date"));

@@ -9,7 +9,8 @@ use crate::etcd::metrics::{
 use crate::evidence::examination::DatabaseState;
 use crate::evidence::speed::{ClientLoad, Counter, Gauge, Latency, Process, Speed};
 
-/// `pages` are the readings of one process, in order. `now` is in seconds since 1970, by the member's clock.
+/// Computes a member's latencies and raft statistics. `pages` are the readings of one process, in order. `now` is in
+/// seconds since 1970, by the member's clock.
 pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> Option<Speed> {
     let (first, last) = (pages.first()?, pages.last()?);
     let latency = |name, peer| {
@@ -25,6 +26,7 @@ pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> 
         Some(committed.saturating_sub(page.number("etcd_server_proposals_applied_total")?))
     };
     let transfers = pages.iter().filter_map(|page| page.calls(SUCCESSFUL_CALLS, "MoveLeader"));
+
     Some(Speed {
         uptime_seconds: uptime(last, now),
         has_led: values("etcd_server_is_leader").contains(&1),
@@ -44,7 +46,8 @@ pub(super) fn speed(pages: &[Metrics], live: &Observation, now: Option<u64>) -> 
     })
 }
 
-/// `span` is the time from the first page to the last, in which etcdplan has sent `own_reads`.
+/// Computes a process's resource use and client load. `span` is the time from the first page to the last. `own_reads`
+/// is the number of reads that etcdplan sent, which do not count as load.
 pub(super) fn process(pages: &[Metrics], span: Duration, own_reads: u64) -> Option<Process> {
     let (first, last) = (pages.first()?, pages.last()?);
     let per_second = |count: u128| {
@@ -58,6 +61,7 @@ pub(super) fn process(pages: &[Metrics], span: Duration, own_reads: u64) -> Opti
     };
     let used = |name| last.duration(name)?.checked_sub(first.duration(name)?);
     let count = |name| last.number(name).unwrap_or_default();
+
     Some(Process {
         cpu_percent: used("process_cpu_seconds_total")
             .and_then(|time| per_second(time.as_millis() / 10)),
@@ -88,6 +92,7 @@ pub(super) fn database(page: &Metrics, now: Option<u64>) -> Option<DatabaseState
     // etcd has this series from 3.5 on. It is 0 until the process compacts.
     let last_compaction =
         page.number("etcd_debugging_mvcc_db_compaction_last").filter(|time| *time > 0);
+
     Some(DatabaseState {
         file_bytes,
         free_bytes: file_bytes.saturating_sub(in_use),
@@ -102,7 +107,8 @@ pub(super) fn database(page: &Metrics, now: Option<u64>) -> Option<DatabaseState
     })
 }
 
-/// Absent if the member's clock is unknown, or was set back to before the start.
+/// Returns the process's uptime in seconds, or `None` if the member's clock is unknown or was set back to before the
+/// start.
 fn uptime(page: &Metrics, now: Option<u64>) -> Option<u64> {
     now?.checked_sub(page.started_at()? / 1000)
 }

@@ -18,7 +18,7 @@ const SHARED: [(&str, &str); 7] = [
     ("ETCD_SNAPSHOT_COUNT", "the default"),
 ];
 
-/// From etcd's command line, or else from the topology file.
+/// Collects a member's tuning settings from etcd's command line, or else from the topology file.
 pub(super) fn tuning(
     arguments: &[String],
     of_file: &Values,
@@ -30,15 +30,18 @@ pub(super) fn tuning(
         flags.get(&key).or(of_file.get(&key)).map(String::as_str).filter(|value| !value.is_empty())
     };
     let number = |name| Key::number(setting(name)?);
-    // Whoever passes even the member's URLs as flags is taken to pass all settings that way.
+
+    // If even the member's URLs are passed as flags, assume that all settings are.
     let uses_flags = flags.contains_key(&Key::named("ETCD_ADVERTISE_CLIENT_URLS"));
     let sees_all =
         file_has_all_settings && !arguments.is_empty() && !flags.contains_key(&Key::CONFIG_FILE);
     let has_defaults = uses_flags || sees_all;
+
     let absent = SHARED.into_iter().map(|(name, _)| name).filter(|name| setting(name).is_none());
     let shared = SHARED.into_iter().filter_map(|(name, default)| {
         Some((name.to_owned(), setting(name).or(has_defaults.then_some(default))?.into()))
     });
+
     Tuning {
         heartbeat_milliseconds: number("ETCD_HEARTBEAT_INTERVAL"),
         election_timeout_milliseconds: number("ETCD_ELECTION_TIMEOUT"),
@@ -56,11 +59,12 @@ pub(super) fn are_all_known(settings: &Tuning) -> bool {
     settings.shared.len() == SHARED.len()
 }
 
-/// Where else the member at `endpoint` serves its metrics, according to the topology file.
+/// Returns the other URLs at which the member at `endpoint` may serve its metrics, according to the topology file.
 pub(super) fn metrics_urls(endpoint: &Url, of_file: &Values) -> Vec<Url> {
     let lists = ["ETCD_LISTEN_CLIENT_HTTP_URLS", "ETCD_LISTEN_METRICS_URLS"].map(Key::named);
     let listeners =
         lists.iter().filter_map(|key| of_file.get(key)).flat_map(|list| list.split(','));
+
     let mut urls = Vec::new();
     for listener in listeners.filter_map(|url| Url::parse(url.trim()).ok()) {
         // From here, `localhost` is another machine than the member's.

@@ -17,6 +17,7 @@ impl ClusterView<'_> {
         let is_clear = Standing { healthy: sound, ..seen.standing() }.has_quorum()
             && !self.raised_for("CORRUPT").contains(&None);
         let corrupt = if is_clear { Disturbance::Corrupt } else { Disturbance::Inconsistent };
+
         let all = [
             (Disturbance::NoSpace, self.alarm("NOSPACE", seen)),
             (corrupt, self.alarm("CORRUPT", seen)),
@@ -47,7 +48,8 @@ impl ClusterView<'_> {
         errors.filter(|error| error.contains(alarm)).map(|error| named_member(error)).collect()
     }
 
-    /// Members report an enabled downgrade since 3.6. Downgrades do not work in earlier versions.
+    /// Describes the enabled downgrade, if there is one. Members report it since 3.6, and downgrades do not work in
+    /// earlier versions.
     pub(super) fn downgrade(&self) -> Option<String> {
         let statuses = self.by_member.values().map(|answer| &answer.status);
         let mut downgrades = statuses.filter_map(|status| status.downgrade_info.as_ref());
@@ -63,6 +65,7 @@ impl ClusterView<'_> {
                 format!("{} follows {} in term {term}", name(seen, member), name(seen, leader))
             })));
         }
+
         let answering = seen.voters().filter(|voter| voter.endpoint.is_some()).count();
         let standing = Standing { healthy: answering, ..seen.standing() };
         // Some members learn of a new leader before others do.
@@ -71,6 +74,7 @@ impl ClusterView<'_> {
         // Without a backlog, the reads may have failed because an election began after the members had named their leader.
         let is_overloaded = seen.overload().is_some()
             && seen.voters().any(|voter| voter.is_too_slow() && self.backlog(voter.id) > 0);
+
         let voters = standing.voters;
         (!is_led && !is_overloaded && standing.has_quorum())
             .then(|| format!("{answering} of {voters} voters answer, without a common leader"))
@@ -84,6 +88,7 @@ impl ClusterView<'_> {
         if let Some(both) = self.two_processes(seen) {
             return Some((Disturbance::SecondCluster, both));
         }
+
         let mut lists: BTreeMap<Vec<_>, MemberList> = BTreeMap::new();
         for (url, answer) in self.lists(seen) {
             let members = by_id(&answer.members);
@@ -93,11 +98,13 @@ impl ClusterView<'_> {
             list.holders.insert(answer.from.member_id);
             list.leaders.extend(answer.reads.then_some(answer.status.leader));
         }
+
         lists.retain(|members, list| {
             let voters = members.iter().filter(|(.., is_learner)| !is_learner);
             let healthy = voters.clone().filter(|(id, ..)| list.holders.contains(id)).count();
             !list.leaders.is_empty() || Standing { voters: voters.count(), healthy }.has_quorum()
         });
+
         // If we lack permission for `Status`, followers report their leader as 0.
         let is_unknown = lists.values().any(|list| list.leaders == [0].into());
         let leaders = lists.values().flat_map(|list| &list.leaders).filter(|id| **id != 0);

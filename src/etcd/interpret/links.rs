@@ -1,4 +1,4 @@
-//! Finds the pairs of members that cannot reach each other, and which end of each pair is not counted on.
+//! Finds the pairs of members that cannot reach each other, and which member of each pair does not count as healthy.
 //!
 //! Two such followers both serve reads. But they cannot vote for each other, so when the leader fails, they are worth
 //! one voter and not two.
@@ -19,11 +19,13 @@ impl<'a> ClusterView<'a> {
         self.followers_apart().into_iter().map(link).collect()
     }
 
-    /// Whether a follower does not count, so that those that do count all reach each other.
+    /// Whether a follower is counted as unhealthy because of a broken link. At least one end of each broken link is, so
+    /// that the remaining followers all reach each other.
     pub(super) fn is_behind_broken_link(&self, member: &PbMember) -> bool {
         let links = self.followers_apart();
         let isolated = links.iter().flatten().filter(|end| self.is_isolated(end));
         let mut left_out: BTreeSet<u64> = isolated.map(|end| end.id).collect();
+
         for ends in &links {
             if ends.iter().any(|end| left_out.contains(&end.id)) {
                 continue;
@@ -35,6 +37,7 @@ impl<'a> ClusterView<'a> {
             });
             left_out.extend(likeliest.map(|end| end.id));
         }
+
         left_out.contains(&member.id)
     }
 
@@ -53,6 +56,7 @@ impl<'a> ClusterView<'a> {
         self.apart_from(member).iter().any(|other| Some(MemberId(other.id)) == self.leader)
     }
 
+    /// Returns the pairs of members that both follow the leader, but are not connected to each other.
     fn followers_apart(&self) -> Vec<[&'a PbMember; 2]> {
         let Some(leader) = self.leader else { return Vec::new() };
         let follows = |member: &&PbMember| {
@@ -62,6 +66,7 @@ impl<'a> ClusterView<'a> {
                 && answer.is_some_and(|answer| answer.reads || member.is_learner)
                 && !self.is_apart_from_leader(member)
         };
+
         let mut links = Vec::new();
         for one in self.listed.iter().copied().filter(follows) {
             let others = self.apart_from(one).into_iter().filter(follows);

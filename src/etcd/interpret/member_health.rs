@@ -17,7 +17,7 @@ use crate::etcd::endpoint_error::{EndpointError, Presence};
 use crate::etcd::metrics::Metrics;
 use crate::etcd::peer_traffic::{Flow, SILENCE};
 
-/// `apply/session/stalled_learner.rs` has the cause.
+/// The reason shown for a member that stalls after a snapshot. `apply/session/stalled_learner.rs` explains the cause.
 const STALL: &str = "it has received a snapshot, after which etcd pauses for about 7 s";
 
 impl ClusterView<'_> {
@@ -105,7 +105,8 @@ impl ClusterView<'_> {
         self.leader.is_some() && self.flow(member) == Flow::Silent
     }
 
-    /// What arrives from a member whose only sign of life is that a peer counts it as active.
+    /// Whether peers still receive traffic from a member whose only sign of life is that a peer counts it as active.
+    /// Returns `NotSilent` for any other member.
     pub(super) fn flow(&self, member: &PbMember) -> Flow {
         let (id, traffic) = (MemberId(member.id), &self.answers.traffic);
         let has_answered = self.by_member.contains_key(&id);
@@ -116,12 +117,14 @@ impl ClusterView<'_> {
         {
             return Flow::NotSilent;
         }
+
         let pages = self.by_member.values().map(|answer| answer.metrics.as_ref());
         let Some(leader) = self.leader else {
             // A follower of a hidden majority sends only the link's heartbeats, which do not name their sender.
             let flows = pages.map(|page| page.map_or(Flow::NotSilent, |page| traffic.in_all(page)));
             return flows.max().unwrap_or(Flow::NotSilent);
         };
+
         let at_leader = self.page(leader).filter(|page| page.leads() == Some(true));
         let at_leader = at_leader.and_then(|page| traffic.of_peer(page, id));
         // A member that has lost only its leader asks the others for their votes.
@@ -150,6 +153,7 @@ impl ClusterView<'_> {
         answers.filter_map(|answer| answer?.as_ref().err())
     }
 
+    /// Explains to the operator why a member is not healthy.
     pub(super) fn reason(&self, listed: &PbMember, health: Health) -> Option<Text> {
         let endpoint_errors = || {
             let messages = self.endpoint_errors(listed).map(|error| error.finding.message.as_str());
@@ -157,6 +161,7 @@ impl ClusterView<'_> {
             if messages.is_empty() { "another process answers there".into() } else { messages }
         };
         let is_stalled = self.has_presence(listed, Presence::Stalled);
+
         let reason = match health {
             Health::Leaderless | Health::Isolated | Health::Behind if self.is_isolated(listed) => {
                 let urls = listed.peer_ur_ls.join("`, `");
@@ -219,8 +224,10 @@ impl ClusterView<'_> {
         self.is_connected(member) && self.pages().any(|page| page.has_sent_snapshot(id))
     }
 
-    /// A member goes on naming its leader for an election timeout after it was cut off. So its word counts only if others
-    /// confirm it, or if it has committed entries still to apply.
+    /// Whether a member credibly reports a leader.
+    ///
+    /// A member keeps naming its leader for an election timeout after it was cut off. So its report counts only if
+    /// others confirm it, or if it still has committed entries to apply.
     fn has_leader(&self, listed: &PbMember) -> bool {
         let names_one = |member: &&PbMember| {
             self.by_member.get(&MemberId(member.id)).is_some_and(|answer| answer.names_a_leader())

@@ -18,16 +18,19 @@ pub(super) fn cluster(answers: &Answers) -> Result<ClusterId, Vec<Finding>> {
     {
         all.entry(answer.cluster()).or_default().push(url.as_str());
     }
+
     let mut meant = all.clone();
     meant.retain(|id, urls| match answers.cluster {
         Some(wanted) => *id == wanted,
         None => answers.endpoints.iter().any(|given| urls.contains(&given.as_str())),
     });
     let meant = if meant.is_empty() { all } else { meant };
+
     let (id, _) = meant.first_key_value().ok_or_else(|| no_members(answers))?;
     if meant.len() == 1 {
         return Ok(*id);
     }
+
     let mut finding =
         Finding::error(code::SEVERAL_CLUSTERS, "the endpoints belong to different clusters")
             .help("set `cluster.id` in the topology file to the id of the correct cluster")
@@ -50,6 +53,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     });
     let mut endpoint_errors: Vec<_> = endpoint_errors.collect();
     endpoint_errors.sort_by_key(|(is_other, _)| *is_other);
+
     let is_hidden = |error: &EndpointError| error.presence == Presence::Hidden;
     if answers.is_tunnelled
         && answers.clients.values().all(|answer| answer.as_ref().is_err_and(is_hidden))
@@ -57,6 +61,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
         let causes = endpoint_errors.iter().map(|(_, error)| error.finding.clone());
         return vec![no_tunnel(causes)];
     }
+
     let is_final = endpoint_errors.iter().all(|(_, error)| rejects_us(error));
     // A login error is final too: the unreachable members would require the same credentials.
     let is_login = |error: &EndpointError| {
@@ -66,10 +71,12 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     {
         return vec![first.finding.clone()];
     }
+
     let mut finding = Finding::not_yet(code::NO_ANSWER, "no member of the cluster answers");
     let mut voters_may_run = false;
     let is_silent = endpoint_errors.iter().any(|(_, error)| error.is_unanswered());
     let is_stalled = endpoint_errors.iter().any(|(_, error)| error.presence == Presence::Stalled);
+
     for (url, answer) in answered(answers) {
         finding = finding.detail(format!("`{url}` is a learner, which does not list the members"));
         // A learner keeps reporting its last leader forever, but its peer connections are current.
@@ -78,11 +85,13 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
             finding = finding.detail("other members are connected to it: they may have a quorum");
         }
     }
+
     for (_, error) in endpoint_errors {
         voters_may_run |= rejects_us(error);
         finding.details.push(error.finding.message.clone());
         finding.help.extend(error.finding.help.iter().cloned());
     }
+
     if voters_may_run {
         finding.code = code::MAY_HAVE_QUORUM.into();
     } else if is_silent && !is_stalled {
@@ -90,6 +99,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
             "quorum may be lost: an etcd that starts without quorum does not answer, which looks the same as a firewall",
         );
     }
+
     finding.help.sort();
     finding.help.dedup();
     // A member that answers rules out a recovery, unless it has itself reported that it has no leader.
@@ -102,6 +112,7 @@ pub(super) fn no_members(answers: &Answers) -> Vec<Finding> {
     } else {
         finding = finding.help("if the cluster has other addresses now, name one: `--endpoints`");
     }
+
     let is_elsewhere = |url: &Url| !url.is_localhost() && !url.host().starts_with("127.");
     if !(answers.is_tunnelled || voters_may_run || is_stalled)
         && (is_silent || answers.endpoints.iter().any(is_elsewhere))

@@ -19,7 +19,7 @@ pub(in crate::etcd) const UNSUPPORTED_KEY: &str = "E0445";
 
 const DAMAGED: &str = "its PEM text is damaged";
 
-/// The files that are only in memory, by name. Any other name is a path on this machine.
+/// The PEM files that exist only in memory, by name. Any other name is read as a path on this machine.
 #[derive(Clone, Default)]
 pub(crate) struct PemFiles(BTreeMap<PathBuf, Vec<u8>>);
 
@@ -30,7 +30,7 @@ impl PemFiles {
         name.into()
     }
 
-    /// The certificates in a file: at least one.
+    /// Reads the certificates in a file. Fails if there is none.
     pub(super) fn certificates_in(
         &self,
         file: &Path,
@@ -56,6 +56,7 @@ impl PemFiles {
     ) -> Result<CertifiedKey, Finding> {
         let (chain, secret) =
             (self.certificates_in(certificate)?, private_key(key, &self.read(key)?)?);
+
         let own = chain.first().and_then(|der| parse_x509_certificate(der).ok());
         let (_, own) = own.ok_or_else(|| unusable(certificate, "its certificate is damaged"))?;
         if secret.public_key().is_some_and(|public| public.as_ref() != own.public_key().raw) {
@@ -89,6 +90,7 @@ fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding>
             format!("name a copy without a passphrase: `openssl pkey -in {path} -out FILE`"),
         ));
     }
+
     let der = PrivateKeyDer::from_pem_slice(text).map_err(|error| match error {
         pem::Error::NoItemsFound if has(text, "BEGIN CERTIFICATE") => {
             mixed_up(file, "a certificate, and no key")
@@ -96,6 +98,7 @@ fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding>
         pem::Error::NoItemsFound => unusable(file, "it has no private key"),
         _ => unusable(file, DAMAGED),
     })?;
+
     if let Ok(key) = ring::sign::any_supported_type(&der) {
         return Ok(key);
     }

@@ -34,6 +34,8 @@ impl Tls {
         }
     }
 
+    /// Builds the error for a server that closes the connection right after the handshake.
+    ///
     /// etcd consults its revocation list after the handshake, and then closes the connection without an alert
     /// (`checkCRL` in `transport/listener_tls.go`).
     pub(in crate::etcd) fn explain_hang_up(&self, endpoint: &Url) -> Finding {
@@ -56,6 +58,7 @@ impl Tls {
         let Some(own) = self.own.first() else {
             return refusal("requires a client certificate").help(help);
         };
+
         let (now, finding) = (
             seconds(&now()).unwrap_or_default(),
             refusal("does not accept your client certificate"),
@@ -75,6 +78,7 @@ impl Tls {
     }
 }
 
+/// Builds the error for a server certificate that this client rejected.
 fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
     const NAME_THE_CA: &str = "name the CA that signed it: `--cacert`";
     let at =
@@ -83,6 +87,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         Reason::Other(other) => other.0.downcast_ref(),
         _ => None,
     };
+
     let renew = Text::from(Remedy::RenewOnMember);
     let (problem, help) = match (reason, cause) {
         (Reason::UnknownIssuer, _) => ("is signed by an unknown authority", NAME_THE_CA),
@@ -113,6 +118,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         ),
         _ => ("is not accepted", "issue a new one for that member"),
     };
+
     let evidence = match reason {
         Reason::ExpiredContext { not_after, .. } => format!("it expired at {}", at(not_after)),
         Reason::NotValidYetContext { not_before, .. } => {
@@ -125,6 +131,7 @@ fn untrusted(endpoint: &Url, reason: &Reason) -> Finding {
         }
         _ => reason.to_string(),
     };
+
     Finding::error("E0414", format!("`{endpoint}`: the server's certificate {problem}"))
         .detail(evidence)
         .help(help)

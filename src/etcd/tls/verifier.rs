@@ -85,6 +85,7 @@ impl ServerCertVerifier for Verifier {
             let chain = [own].into_iter().chain(issuers).map(|der| der.clone().into_owned());
             handshakes.insert(url, HandshakeResult::Chain(chain.collect()));
         }
+
         let (parsed, TrustStore { roots, named }) =
             (ParsedCertificate::try_from(own)?, &*self.trust);
         if named.iter().any(|ca| ca.as_ref() == own.as_ref()) {
@@ -98,6 +99,7 @@ impl ServerCertVerifier for Verifier {
                 ALGORITHMS.all,
             )?;
         }
+
         verify_server_name(&parsed, name)?;
         Ok(ServerCertVerified::assertion())
     }
@@ -137,6 +139,7 @@ fn verify_without_issuer(der: &[u8], now: UnixTime) -> Result<(), CertificateErr
     let validity = certificate.validity();
     let (not_before, not_after) = (time(validity.not_before), time(validity.not_after));
     let usage = certificate.extended_key_usage().or(Err(CertificateError::BadEncoding))?;
+
     if now < not_before {
         Err(CertificateError::NotValidYetContext { time: now, not_before })
     } else if now > not_after {
