@@ -74,20 +74,20 @@ pub use crate::compat::paths::{data, facts, job, preflight};
 #[derive(Debug)]
 pub struct Machines {
     driver: HostDriver,
-    /// The folder of the topology file.
+    /// The directory of the topology file.
     folder: PathBuf,
-    /// The values that plans withhold. A driver gets its jobs with these values, and its output is shown without.
+    /// The secret values that plans withhold. They are put back into each job, and hidden in the driver's output.
     secrets: Secrets,
     /// The members whose data must be deleted to make room for their successors, as the last check has found.
     pub(crate) without_room: BTreeSet<MemberId>,
-    /// The quota that each start will run with, by the last check of the hosts.
+    /// The quota that each member will start with, according to the last check of the hosts.
     pub(crate) next_quotas: BTreeMap<Name, Size>,
     pub(crate) control_plane: ControlPlane,
 }
 
-/// How a login to a host reaches the operator.
+/// Lets an ssh login prompt and warn the operator.
 pub(crate) trait Terminal: fmt::Debug + Send + Sync {
-    /// Asks without an echo. `None`: nobody can answer.
+    /// Prompts for a secret without echoing it. Returns `None` if nobody can answer.
     fn ask_secret(&self, question: Text) -> Option<String>;
 
     fn warn(&self, warning: Finding);
@@ -103,7 +103,7 @@ enum HostDriver {
 }
 
 impl Machines {
-    /// The machines of a topology whose file is in this folder.
+    /// Creates the driver that a topology names. `folder` is the directory of the topology file.
     pub fn new(topology: &Topology, folder: &Path) -> Result<Self, Finding> {
         let driver = match topology.driver.kind {
             DriverKind::Ssh => HostDriver::Ssh(Box::new(SshDriver::new(topology, folder))),
@@ -111,6 +111,7 @@ impl Machines {
             DriverKind::Process => HostDriver::Process(ProcessDriver::new(topology, folder)),
             DriverKind::Exec => HostDriver::Exec(ExecDriver::new(topology, folder)),
         };
+
         Ok(Self {
             driver,
             folder: folder.to_owned(),
@@ -129,11 +130,12 @@ impl Machines {
             HostDriver::Process(process) => &mut process.topology,
             HostDriver::Exec(exec) => &mut exec.topology,
         };
+
         *topology = secrets.reveal_all(topology);
         Self { secrets: secrets.clone(), ..self }
     }
 
-    /// The facts of the hosts of all live members and all entries. `None`: this driver does not probe hosts.
+    /// Probes the hosts of all members in the cluster or in the file. Returns `None` unless the driver is `ssh`.
     pub(crate) async fn host_facts(
         &self,
         live: &Observation,
@@ -143,14 +145,14 @@ impl Machines {
         Some(ssh.host_facts(live, recorded).await)
     }
 
-    /// The settings of a job's member, if it runs on this machine.
+    /// Returns the redacted settings of a job's member, or `None` unless the driver is `process`.
     pub(crate) fn local_settings(&self, job: &HostJob) -> Option<HostSettings> {
         let HostDriver::Process(process) = &self.driver else { return None };
         let job = &self.revealed(job);
         Some(process.settings(job).without_secrets(job))
     }
 
-    /// The originals that a start will keep on its host.
+    /// Returns the original values of settings that a start will save on its host, so that they can be reverted later.
     pub(crate) fn originals(&self, start: &HostJob) -> StartOriginals {
         let originals = match &self.driver {
             HostDriver::Ssh(ssh) => ssh.originals.get(&start.member).cloned(),
@@ -159,7 +161,7 @@ impl Machines {
         originals.unwrap_or_default()
     }
 
-    /// Deletes the originals on a job's host that no revert needs any more.
+    /// Deletes the saved original settings on a job's host that no revert needs any more.
     pub(crate) async fn forget_obsolete_originals(&self, job: &HostJob) -> Result<(), Finding> {
         match &self.driver {
             HostDriver::Ssh(ssh) => ssh.forget_obsolete_originals(&self.revealed(job)).await,
@@ -188,7 +190,7 @@ impl Machines {
         found.or_else(|| job.place().data_dir.clone())
     }
 
-    /// The script that the operator must run for this job. `None`: the driver does the job.
+    /// Returns the script that the operator must run for this job, or `None` if the driver performs the job itself.
     pub(crate) fn script_for_operator(&self, job: &HostJob) -> Option<Script> {
         let script = |job: &HostJob| match &self.driver {
             HostDriver::Manual(manual) => Some(manual.script(job)),
@@ -202,12 +204,14 @@ impl Machines {
     pub(crate) async fn do_job(&self, job: &HostJob, say: &mut Say<'_>) -> Result<(), Finding> {
         let job = &self.revealed(job);
         let say = &mut |line: Text| say(self.secrets.hide(&line));
+
         let performed = match &self.driver {
             HostDriver::Ssh(ssh) => Box::pin(ssh.perform(job, say)).await,
             HostDriver::Manual(manual) => manual.perform(job, say).await,
             HostDriver::Process(process) => process.perform(job, say).await,
             HostDriver::Exec(exec) => exec.perform(job, say).await,
         };
+
         performed.map_err(|failed| Finding {
             message: self.secrets.hide(&failed.message),
             details: failed.details.iter().map(|line| self.secrets.hide(line)).collect(),
@@ -215,8 +219,8 @@ impl Machines {
         })
     }
 
-    /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process. A warning:
-    /// its settings cannot be read.
+    /// Checks that the process that a job has started runs with the file's settings. Fails with a "not yet" finding if
+    /// there is no process yet, and with a warning if its settings cannot be read.
     pub(crate) async fn check_started(&self, start: &HostJob) -> Result<(), Finding> {
         let start = &self.revealed(start);
         match &self.driver {
@@ -227,7 +231,7 @@ impl Machines {
         }
     }
 
-    /// The processes that have the data of a job's member open. `None`: the driver cannot see them.
+    /// Returns the processes that have the data of a job's member open, or `None` if the driver cannot see them.
     pub(crate) async fn process_ids(&self, start: &HostJob) -> Option<ProcessIds> {
         let script = Script::process_ids(start, self.data_directory(start)?);
         let output = match &self.driver {
@@ -238,7 +242,10 @@ impl Machines {
         output.split_whitespace().map(|pid| pid.parse().ok()).collect()
     }
 
-    /// `None`: that is unknown, or the member is in a container or a pod, whose restart takes as long as a stall.
+    /// Whether a job's member has installed the leader's snapshot.
+    ///
+    /// Returns `None` if that is unknown, or if the member is in a container or a pod, where a restart takes as long as
+    /// the stall that it would end.
     pub(crate) async fn has_installed_snapshot(&self, start: &HostJob) -> Option<bool> {
         let script = Script::has_installed_snapshot(start, self.data_directory(start)?);
         let output = match &self.driver {
@@ -249,7 +256,7 @@ impl Machines {
         output.trim().parse().ok()
     }
 
-    /// The hosts of all live members and all entries as they are now. Empty if the driver cannot see them.
+    /// Reports the current state of the hosts of all members. Empty if the driver cannot see the hosts.
     pub(crate) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
         let reports = match &self.driver {
             HostDriver::Ssh(ssh) => Box::pin(ssh.examine(live)).await,
@@ -259,7 +266,7 @@ impl Machines {
         reports.into_iter().map(|report| self.without_secrets(report)).collect()
     }
 
-    /// The same for the member that a job has started.
+    /// Reports the current state of the host on which a job has started a member, if the driver can see it.
     pub(crate) async fn report(&self, start: &HostJob, live: &Observation) -> Option<HostReport> {
         let report = match &self.driver {
             HostDriver::Ssh(ssh) => Box::pin(ssh.report(&self.revealed(start), live)).await.ok()?,
@@ -280,8 +287,8 @@ impl Machines {
         report
     }
 
-    /// Renames the data of a removed member, if that is where this job starts a member that joins. `live` is what the
-    /// cluster has just shown.
+    /// Renames a removed member's leftover data, if this job starts a new member in the same directory. `live` must be
+    /// a fresh observation.
     pub(crate) async fn put_aside_removed(
         &self,
         job: &HostJob,
@@ -325,7 +332,7 @@ impl Machines {
         ssh.record_outage(last).await
     }
 
-    /// The cluster as it is while its only voter is down for a move. `None`: no such move is recorded.
+    /// Returns the recorded state of a cluster whose only voter is down for a move, or `None` if there is no record.
     pub(crate) async fn recorded_outage(&self) -> Result<Option<Recording>, Finding> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Ok(None) };
         ssh.recorded_outage().await
@@ -347,12 +354,14 @@ impl Machines {
         if let HostDriver::Ssh(ssh) = &self.driver {
             return ssh.prepare_restore(&job, say).await;
         }
+
         // A run that continues after the restore no longer needs anything for it.
         let inspected = self.inspect(&job, &mut HostStates::default()).await;
         if matches!(inspected, Ok(Inspected::Found(found)) if found.disk.cluster == plan.goal().id)
         {
             return Ok(());
         }
+
         let backup = local::check_backup(&job, plan.topology.driver.capabilities().runs_locally)?;
         let HostDriver::Process(process) = &self.driver else { return Ok(()) };
         process.check_restore(&job, backup).await
@@ -365,7 +374,7 @@ impl Machines {
         ssh.delete_uploaded_backup(&job).await
     }
 
-    /// Inspects the data directory of a job's member, and adds to `states` what else the host shows.
+    /// Inspects the data directory of a job's member, and adds the other facts about its host to `states`.
     async fn inspect(&self, job: &HostJob, states: &mut HostStates) -> Result<Inspected, Finding> {
         states.settings.extend(self.local_settings(job).map(|own| (job.member.clone(), own)));
         let job = &self.revealed(job);
@@ -377,7 +386,8 @@ impl Machines {
         }
     }
 
-    /// Refuses a start that would get `force-new-cluster` from this machine.
+    /// Refuses a start that would inherit `force-new-cluster` from this machine. The `process` driver also checks
+    /// etcd's version and settings.
     async fn check_start(&self, job: &HostJob) -> Result<(), Finding> {
         match &self.driver {
             HostDriver::Process(process) => process.check_start(job).await,
@@ -387,6 +397,7 @@ impl Machines {
         }
     }
 
+    /// Returns the job that creates the new cluster in a recovery, with its secrets filled in.
     fn restore_job(&self, plan: &Document) -> Option<HostJob> {
         HostJob::all(plan)
             .iter()
@@ -394,7 +405,7 @@ impl Machines {
             .map(|job| self.revealed(job))
     }
 
-    /// The job with the values that its plan withholds.
+    /// Returns the job with the secret values that its plan withholds filled in.
     fn revealed(&self, job: &HostJob) -> HostJob {
         HostJob { entry: job.entry.as_ref().map(|entry| self.secrets.reveal(entry)), ..job.clone() }
     }

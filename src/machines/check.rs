@@ -49,19 +49,21 @@ impl Machines {
                 self.check_without_probes(plan).await?
             }
         };
+
         findings.extend(self.check_hooks(plan));
         findings.extend(self.check_room_to_keep_data(plan));
         findings.extend(self.check_data_for_upgrade(plan).await);
         permit(findings)
     }
 
-    /// What the last check has seen, and the settings that it has approved.
+    /// Returns the host facts and the approved settings changes of the last check. Only the `ssh` driver has them.
     pub(crate) fn checked_hosts(&self) -> Option<HostSection> {
         let HostDriver::Ssh(ssh) = &self.driver else { return None };
         Some(HostSection { sites: ssh.last_facts().clone(), settings: ssh.approved()?.to_vec() })
     }
 
-    /// Notes the data that would be renamed instead of wiped, but must make room.
+    /// Finds data that the plan would keep, but that must be deleted to make room for a new member. Records those
+    /// members in `without_room`, and returns a warning for each.
     fn check_room_to_keep_data(&mut self, plan: &Document) -> Vec<Finding> {
         let mut warnings = Vec::new();
         self.without_room.clear();
@@ -71,6 +73,7 @@ impl Machines {
             else {
                 continue;
             };
+
             let lacks_room = match &self.driver {
                 HostDriver::Ssh(ssh) => ssh.last_facts().lacks_room_for_new_member(job),
                 HostDriver::Process(process) => process.lacks_room_for_new_member(job, &plan.base),
@@ -81,6 +84,7 @@ impl Machines {
                 warnings.push(CannotKeep::NoRoom.warning(member));
             }
         }
+
         warnings
     }
 
@@ -89,6 +93,7 @@ impl Machines {
         if plan.reboots_hosts() {
             return Ok(self.check_reboots_without_probes(plan).await);
         }
+
         let (jobs, mut findings) = (Job::all(plan), Vec::new());
         // A dead member's disk may be the last copy of the original cluster, if a second one replaced it.
         if jobs.iter().any(Job::targets_dead_member) {
@@ -100,13 +105,15 @@ impl Machines {
         if plan.purpose() == Purpose::Bootstrap {
             findings.extend(emptiness::of_disks(plan, &self.inspect_disks(&plan.topology).await));
         }
+
         // Check only dead members: a running member evidently has its data.
         let dead = jobs.iter().filter(|job| job.targets_dead_member() && !plan.moves_data_of(job));
         let data = join_all(dead.map(|job| self.check_data(job))).await;
-        // That check includes the installed version, so it waits for the hook `install`.
+        // `check_start` also checks the installed version, so skip jobs that wait for the `install` hook.
         let installed = jobs.iter().filter(|job| !plan.awaits_install(job));
         let starts = join_all(installed.map(|job| self.check_start(job))).await;
         findings.extend(data.into_iter().chain(starts).filter_map(Result::err));
+
         if let HostDriver::Process(process) = &self.driver
             && jobs.iter().any(Job::starts)
         {
@@ -117,7 +124,8 @@ impl Machines {
             let sites = process.examine(&plan.base).await.into_iter().map(|report| report.site);
             findings.extend(set_aside::warnings(plan, &jobs, &Sites(sites.collect())));
         }
-        // The script that takes data away would find that out only after the member's removal.
+
+        // Check the data's owner now. The script that removes data would do so only after the member's removal.
         if let HostDriver::Process(_) = self.driver {
             let takes_data =
                 jobs.iter().filter(|job| job.targets_dead_member() && job.stop_before().is_some());
@@ -125,6 +133,7 @@ impl Machines {
             let problems = owners.into_iter().filter_map(Result::err);
             findings.extend(problems.filter(|it| it.severity > Severity::Warning));
         }
+
         // The other drivers' scripts recognize a member's data by themselves.
         if let HostDriver::Exec(_) = self.driver {
             let stops_running = |job: &&Job| {
@@ -135,14 +144,17 @@ impl Machines {
                 join_all(jobs.iter().filter(stops_running).map(|job| self.check_owner(job))).await;
             findings.extend(owners.into_iter().filter_map(Result::err));
         }
+
         Ok(findings)
     }
 
-    /// Only the disks show stale members, and the keys of a v2 API that is switched off. Both matter to etcd 3.6.
+    /// Checks the disks for stale members and v2 keys before an upgrade to etcd 3.6. Only the disks show stale members,
+    /// or the keys of a disabled v2 API.
     async fn check_data_for_upgrade(&self, plan: &Document) -> Vec<Finding> {
         if !plan.upgrade().is_some_and(|(from, to)| crosses(from, to, WITHOUT_V2)) {
             return Vec::new();
         }
+
         let disks = self.inspect_disks(&plan.topology).await;
         let mut findings = Vec::from_iter(upgrade::stale_members(&disks));
         if let Some(name) = disks.first_with_v2_keys() {
@@ -158,6 +170,7 @@ impl Machines {
         findings
     }
 
+    /// Refuses a job that would stop another member or remove its data. Only warns if the data cannot be inspected.
     async fn check_owner(&self, job: &Job) -> Result<(), Finding> {
         match Box::pin(self.inspect(job, &mut HostStates::default())).await {
             Err(unread) => {
@@ -171,20 +184,22 @@ impl Machines {
         }
     }
 
+    /// Refuses to start an existing member whose data is missing, damaged, or another member's.
     pub(super) async fn check_data(&self, job: &Job) -> Result<(), Finding> {
         let states = &mut HostStates::default();
         data_owner::check_before_start(job, Box::pin(self.inspect(job, states))).await
     }
 }
 
-/// Compares the certificates in `host.env` with their keys if the files are on this machine, and else says that it
-/// cannot.
+/// Checks that the certificates in `host.env` match their keys. If the files are not on this machine, warns that they
+/// were not checked.
 fn check_key_pairs(plan: &Document, jobs: &[Job]) -> Vec<Finding> {
     let entries = jobs.iter().filter(|job| job.starts()).filter_map(|job| job.entry.as_ref());
     let pairs: BTreeSet<_> = entries
         .clone()
         .flat_map(|entry| key_pairs(&variables(entry), &Supervisor::Unknown))
         .collect();
+
     if !plan.topology.driver.capabilities().runs_locally {
         let unchecked =
             Finding::warning("W0514", "the certificates were not compared with their keys")
@@ -196,6 +211,7 @@ fn check_key_pairs(plan: &Document, jobs: &[Job]) -> Vec<Finding> {
         let has_tls = !pairs.is_empty() || urls.any(Url::is_https);
         return Vec::from_iter(has_tls.then_some(unchecked));
     }
+
     let paths = pairs.iter().map(|(certificate, key)| (Path::new(certificate), Path::new(key)));
     let absolute =
         paths.filter(|(certificate, key)| certificate.is_absolute() && key.is_absolute());
@@ -215,8 +231,10 @@ async fn review_probed_hosts(
     let (topology, live) = within_reach(plan);
     let hosts = ssh.probe_before_run(&secrets.reveal_all(&topology), &live, plan.sites()).await;
     let review = review(plan, hosts, approved);
+
     ssh.approve(approved.unwrap_or(&review.settings).to_vec());
     ssh.originals.clone_from(&review.originals);
+
     let restarts = Job::all(plan)
         .into_iter()
         .filter(|job| matches!(job.op(), Op::Restart { .. }) && !plan.is_recovery());
@@ -225,8 +243,10 @@ async fn review_probed_hosts(
     review
 }
 
-/// The entries and members whose hosts are probed. A recovery skips the hosts of members that are confirmed lost,
-/// unless all members are lost: then only those hosts can show how etcd is set up.
+/// Narrows the plan's topology and observation to the members whose hosts are probed.
+///
+/// A recovery skips the hosts of members that are confirmed lost, unless all members are lost: then only those hosts
+/// can show how etcd is set up.
 fn within_reach(plan: &Document) -> (Topology, Observation) {
     let (mut topology, mut live) = (plan.topology.clone(), plan.base.clone());
     for entry in &mut topology.members {
@@ -235,11 +255,13 @@ fn within_reach(plan: &Document) -> (Topology, Observation) {
             *entry = with_reverts;
         }
     }
+
     let has_step = |name: &Name| plan.steps.iter().any(|step| step.action.member == *name);
     let is_gone = |name: &Name| plan.confirm_lost.contains(name) && !has_step(name);
     topology.members.retain(|entry| !is_gone(&entry.name));
     if live.members.iter().any(|member| !plan.confirm_lost.contains(&plan.name(member))) {
         live.members.retain(|member| !is_gone(&plan.name(member)));
     }
+
     (topology, live)
 }

@@ -18,9 +18,9 @@ pub(super) const WAL_SPACE: u64 = 4 * 64_000_000;
 pub enum Inspected {
     /// This driver cannot read data directories.
     NotPossible,
-    /// It has no data.
+    /// The directory holds no data.
     Empty,
-    /// It has this data.
+    /// The directory holds this data.
     Found(Box<Inspection>),
 }
 
@@ -30,7 +30,7 @@ impl From<Option<Inspection>> for Inspected {
     }
 }
 
-/// Merges the results of all members.
+/// Merges the inspection results of all members.
 pub(super) fn collect(
     results: Vec<(Name, Result<Inspected, Finding>, HostStates)>,
 ) -> DiskInspections {
@@ -46,6 +46,7 @@ pub(super) fn collect(
         all.hosts.quotas.extend(states.quotas);
         all.hosts.api_servers.extend(states.api_servers);
         all.hosts.awaiting_kubeadm.extend(states.awaiting_kubeadm);
+
         match inspected {
             Ok(Inspected::NotPossible) => {}
             Ok(Inspected::Empty) => drop(all.inspections.insert(name, None)),
@@ -53,11 +54,14 @@ pub(super) fn collect(
             Err(finding) => drop(all.failures.insert(name, finding)),
         }
     }
+
     all
 }
 
-/// Refuses to stop another member than the job's, or to take away its data. `inspection` is awaited only for a job
-/// that stops or removes. A recovery works on the data of former members too, and `check_disks` has compared those.
+/// Refuses a job that would stop a different member, or remove that member's data.
+///
+/// `inspection` is awaited only for a job that stops a member or removes data. A recovery is exempt: it also works on
+/// the data of former members, which `check_disks` has compared.
 pub async fn check_owner(
     job: &Job,
     inspection: impl Future<Output = Result<Inspected, Finding>>,
@@ -65,6 +69,7 @@ pub async fn check_owner(
     let takes_data = matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. });
     let is_guarded = !job.replaces_cluster() && (takes_data || matches!(job.op(), Op::Stop { .. }));
     let Some(live) = job.live.as_ref().filter(|_| is_guarded) else { return Ok(()) };
+
     let Disk { member, cluster, state, .. } = match inspection.await {
         Ok(Inspected::Found(found)) => found.disk,
         Err(unread) if takes_data => {
@@ -77,11 +82,13 @@ pub async fn check_owner(
         // A stop can be undone, so it does not wait for a host that cannot be inspected.
         Ok(Inspected::NotPossible | Inspected::Empty) | Err(_) => return Ok(()),
     };
+
     let is_harmed = state == DiskState::Runs || (takes_data && state == DiskState::Stopped);
     let is_foreign = cluster.known().is_some() && (member, Some(cluster)) != (live.id, job.cluster);
     if !(is_harmed && is_foreign) {
         return Ok(());
     }
+
     let message = format!("`{}` has the data of another member, not of {live}", job.place().host);
     Err(Finding::refusal("E0344", message)
         .detail(format!(
@@ -101,6 +108,7 @@ pub async fn check_before_start(
     let Some(live) = job.live.as_ref().filter(|_| job.starts() && !job.is_new()) else {
         return Ok(());
     };
+
     let help = match job.kind.replaced_cluster() {
         None => Hint::replace_if_lost(&job.member),
         Some(_) => Hint::new(
@@ -112,6 +120,7 @@ pub async fn check_before_start(
         Inspected::Empty => None,
         Inspected::Found(found) => Some(found.disk),
     };
+
     let is_empty = disk.is_none();
     // Data that a recovery has renamed does not count: etcd would not find it.
     let problem = match disk.filter(|disk| disk.state != DiskState::PutAside) {
@@ -122,6 +131,7 @@ pub async fn check_before_start(
         Some(disk) if disk.flaw.is_some() => "has damaged data".to_owned(),
         Some(_) => return Ok(()),
     };
+
     let moved = Hint::when("if an abandoned move left its data on another host")
         .say("replace it too")
         .run(Flag::replace(&job.member));
@@ -139,6 +149,7 @@ pub(super) fn check_room_for_restore(
     if free >= needed {
         return Ok(());
     }
+
     let (free, needed) = (Size(free), Size(needed));
     Err(Finding::refusal(
         "E0489",

@@ -1,4 +1,4 @@
-//! The driver `exec`: runs the operator's programs instead of the scripts.
+//! The `exec` driver: runs the operator's programs instead of the scripts.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -23,9 +23,9 @@ use crate::topology::{Exec, Topology};
 #[derive(Debug)]
 pub(super) struct ExecDriver {
     pub topology: Topology,
-    /// The folder of the topology file.
+    /// The directory of the topology file.
     folder: PathBuf,
-    /// The members that the program `stop` has stopped in this run, and that were not started since.
+    /// The members that the `stop` program has stopped in this run, and that were not started since.
     stopped: Mutex<BTreeSet<Name>>,
 }
 
@@ -53,17 +53,19 @@ impl ExecDriver {
             );
             self.run_action(&stop, say).await.map_err(|failed| failed.detail(stays))?;
         }
+
         if job.starts() {
             self.stopped().remove(&job.member);
         }
         self.run_action(job, say).await
     }
 
-    /// Inspects a data directory with the program `check`, if there is one.
+    /// Inspects a data directory with the `check` program, if there is one.
     pub(super) async fn inspect(&self, job: &Job) -> Result<Inspected, Finding> {
         let Some(Exec { check: Some(program), timeout, .. }) = &self.topology.driver.exec else {
             return Ok(Inspected::NotPossible);
         };
+
         let (mut stdout, mut stderr) = (String::new(), Vec::new());
         let on_line: &mut OnLine<'_> = &mut |pipe, line| match pipe {
             Pipe::Out => stdout += &line,
@@ -71,6 +73,7 @@ impl ExecDriver {
         };
         let ended = self.execute(program, "check", job, timeout.0, on_line).await;
         ended.map_err(|failed| failed.details(stderr))?;
+
         Ok(Inspection::from_json(&job.member, &stdout)?.into())
     }
 
@@ -79,11 +82,13 @@ impl ExecDriver {
         if !job.starts() || self.program(job).is_none() {
             return Ok(());
         }
+
         // The search needs a shell, which this driver otherwise does not. Skip it if there is nothing to search.
         let inherits = env::vars_os().any(|(name, _)| name.to_string_lossy().starts_with("ETCD_"));
         if !inherits && job.entry.iter().all(|entry| entry.host.env.is_empty()) {
             return Ok(());
         }
+
         // Only the operator's program knows where etcd and its data are.
         let host = Host {
             runner: Some(Runner::Process),
@@ -94,29 +99,35 @@ impl ExecDriver {
         force_new_cluster::check(job, &host).await
     }
 
+    /// Checks that a job is safe for the data, and runs its program. Does nothing if the job has no program.
     async fn run_action(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let (Some(exec), Some(program)) = (&self.topology.driver.exec, self.program(job)) else {
             return Ok(());
         };
+
         self.check_not_forced(job).await?;
         data_owner::check_before_start(job, self.inspect(job)).await?;
         let has_nothing_to_remove = self.check_data_to_remove(job).await?;
+
         let is_long = matches!(job.op(), Op::MoveData { .. } | Op::Restore { .. });
         let limit = if is_long { exec.move_data_timeout } else { exec.timeout };
         let action: &'static str = (&job.task).into();
         let member = job.name();
         let on_line: &mut OnLine<'_> = &mut |_, line| say(format!("{member}: {line}").into());
         let ended = self.execute(program, action, job, limit.0, on_line).await;
-        // The program has run all the same, for leftovers that `check` does not show. A separate WAL may well be one.
+
+        // The program ran anyway, to remove leftovers that `check` does not show, such as a separate WAL.
         if has_nothing_to_remove && job.place().wal_dir.is_none() {
             let ignored = ended.map_or(", so the failure of that program is ignored", |()| "");
             say(format!("`check` shows no data of {member} for `{action}`{ignored}").into());
             return Ok(());
         }
+
         ended?;
         if matches!(job.op(), Op::Stop { .. }) {
             self.stopped().insert(job.member.clone());
         }
+
         let aside =
             job.quarantine_suffix().and_then(|_| environment(job).remove("ETCDPLAN_ASIDE_DIR"));
         if let Some(dir) = aside.filter(|dir| !dir.is_empty()) {
@@ -125,12 +136,13 @@ impl ExecDriver {
         Ok(())
     }
 
-    /// Refuses to stop or remove what belongs to another member. Returns whether the job removes data that is gone
-    /// already, as after the loss of a disk. A plain `mv` or `rm` fails then.
+    /// Refuses to stop another member or remove its data. Returns whether the data to remove is already gone, as after
+    /// the loss of a disk, in which case a plain `mv` or `rm` fails.
     async fn check_data_to_remove(&self, job: &Job) -> Result<bool, Finding> {
         if !matches!(job.op(), Op::Wipe { .. } | Op::PutAside { .. }) {
             return data_owner::check_owner(job, self.inspect(job)).await.map(|()| false);
         }
+
         let inspected = self.inspect(job).await;
         let is_gone = match &inspected {
             Ok(Inspected::Empty) => true,
@@ -160,7 +172,7 @@ impl ExecDriver {
         self.topology.driver.program(&job.task)
     }
 
-    /// A script can trust that the program `stop` has also disabled the member's supervisor.
+    /// Builds the inputs of a job's script. The `stop` program is trusted to have disabled the member's supervisor too.
     fn host(&self, job: &Job) -> Host {
         let is_disabled = self.stopped().contains(&job.member);
         Host { is_disabled, ..Host::from_topology(job, &self.topology) }

@@ -1,14 +1,14 @@
-//! No member may start with a leftover `force-new-cluster`: it would drop all other members and go on alone.
+//! No member may start with a leftover `force-new-cluster`: it would drop all other members and continue alone.
 //!
-//! This is the search on this machine, for the drivers `process` and `exec`. A script that the operator runs does
-//! the same search on its host. Over ssh, the probe reports the flag among the facts of a host.
+//! This module searches this machine for the flag, for the `process` and `exec` drivers. A script that the operator
+//! runs does the same search on its host. Over ssh, the probe reports the flag among the facts of a host.
 
 use crate::base::finding::Finding;
 use crate::machines::local;
 use crate::machines::script::{Host, Script};
 use crate::plan::job::Job;
 
-/// Refuses a start if the flag is in what this machine passes on to etcd, or if etcd has the wrong version.
+/// Refuses a start if etcd would get `force-new-cluster` from this machine, or has the wrong version.
 pub(super) async fn check(job: &Job, host: &Host) -> Result<(), Finding> {
     let script = Script::check_not_forced(job, host);
     let output = local::output(&script).await?;

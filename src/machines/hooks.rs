@@ -27,6 +27,7 @@ impl Machines {
         if let Some(version) = version {
             variables.insert("ETCDPLAN_VERSION".to_owned(), version.to_string());
         }
+
         let (program, member) = (plan.hooks().program(hook).unwrap_or_default(), job.name());
         self.forget_answers();
         let _awaited = Awaited::new(&format!("the {hook} hook"));
@@ -39,7 +40,7 @@ impl Machines {
         )
     }
 
-    /// Refuses a hook that cannot be run. Otherwise that could show only after a member has been taken out of service.
+    /// Refuses each hook whose program is not executable, so that it does not fail after a member is out of service.
     pub(super) fn check_hooks(&self, plan: &Document) -> Vec<Finding> {
         let mut refusals = Vec::new();
         for (hook, program) in plan.hooks().programs() {
@@ -55,6 +56,7 @@ impl Machines {
                 ));
             }
         }
+
         refusals
     }
 
@@ -62,7 +64,7 @@ impl Machines {
         local::is_on_path(&local::program_path(&self.folder, name))
     }
 
-    /// Checks the etcd that the hook `install` has provided, while the member still serves.
+    /// Checks the etcd binary that the `install` hook has provided, while the member is still running.
     pub(crate) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
         if let HostDriver::Ssh(ssh) = &self.driver {
             return ssh.check_installed(&self.revealed(restart)).await;

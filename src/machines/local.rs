@@ -1,4 +1,4 @@
-//! What the drivers `manual`, `process` and `exec` share: they run scripts and programs on this machine.
+//! Helpers for the `manual`, `process` and `exec` drivers, which run scripts and programs on this machine.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ pub(super) async fn output(script: &Script) -> Result<String, Finding> {
     Ok(output)
 }
 
-/// A bare name is looked up on `PATH`; a path is relative to the folder of the topology file.
+/// Resolves a program's path relative to the directory of the topology file. A bare name is left for a `PATH` lookup.
 pub(super) fn program_path(folder: &Path, program: &str) -> PathBuf {
     if program.contains('/') { folder.join(program) } else { program.into() }
 }
@@ -56,6 +56,7 @@ pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<UnpackedBack
     let HostTask::Restore { from: Origin::Backup { path, sha256 }, .. } = &mut job.task else {
         return Ok((job, None));
     };
+
     let (source, planned) = (PathBuf::from(&*path), sha256.clone());
     // On another thread, so that the lock is renewed meanwhile.
     let unpacking = spawn_blocking(move || {
@@ -66,12 +67,15 @@ pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<UnpackedBack
         Ok::<_, Finding>(file)
     });
     let file = unpacking.await.map_err(|error| Finding::error("E0511", error))??;
+
     *path = file.path().display().to_string();
     Ok((job, Some(file)))
 }
 
-/// Refuses a restore whose backup has changed since the plan was made. Unless the restore `runs_locally`, the file may
-/// exist only on the member's host. `None`: there is no backup on this machine.
+/// Checks that a restore's backup is unchanged since the plan was made, and returns its facts.
+///
+/// Returns `None` if the job has no backup on this machine. Unless the restore `runs_locally`, the file may exist only
+/// on the member's host.
 pub(super) fn check_backup(job: &Job, runs_locally: bool) -> Result<Option<BackupFacts>, Finding> {
     match job.op() {
         Op::Restore { from: Origin::Backup { path, sha256 }, .. }

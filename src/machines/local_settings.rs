@@ -1,4 +1,4 @@
-//! The settings of a member that is started directly, without a file of settings in between.
+//! The settings of a member that is started directly, without a settings file.
 
 use crate::config::{Key, Values};
 use crate::evidence::hosts::variables;
@@ -6,7 +6,7 @@ use crate::evidence::originals::{HostSettings, OriginalsFile};
 use crate::evidence::secret_values;
 use crate::plan::job::Job;
 
-/// A member's current settings and their originals, with secrets.
+/// A member's current settings and their saved original values, including secrets.
 #[expect(missing_debug_implementations, reason = "the values may be secret")]
 pub struct LocalSettings {
     pub(super) current: Values,
@@ -14,7 +14,7 @@ pub struct LocalSettings {
 }
 
 impl LocalSettings {
-    /// The settings of a member that has these variables.
+    /// Creates the settings from a member's environment variables and its saved original values.
     pub fn new<'a>(
         variables: impl Iterator<Item = (&'a str, String)>,
         file: OriginalsFile,
@@ -23,17 +23,17 @@ impl LocalSettings {
         Self { current, file }
     }
 
-    /// What a plan may know of these settings.
+    /// Returns the settings with secrets redacted, so that a plan may contain them.
     pub fn redacted(&self) -> HostSettings {
         self.redacted_against(&Values::new())
     }
 
-    /// The same, but a secret shows whether it equals that of the job.
+    /// Returns the settings with secrets redacted. Each redacted value shows whether it equals the job's value.
     pub(super) fn without_secrets(&self, job: &Job) -> HostSettings {
         self.redacted_against(&job.entry.as_ref().map(variables).unwrap_or_default())
     }
 
-    /// The file of originals before a start takes effect, and after that.
+    /// Returns the originals file to store before a start takes effect, and the one to store afterwards.
     pub fn originals_around(&self, start: &Job) -> [OriginalsFile; 2] {
         let settings = start.settings().into_iter();
         let next = settings.map(|(name, value)| (Key::from_variable(&name), value)).collect();
@@ -46,7 +46,7 @@ impl LocalSettings {
         [before.clone(), before.after_write(&start.managed, &next)]
     }
 
-    /// The job with the secrets that it restores.
+    /// Returns the job with the real values of the secret settings that it reverts.
     pub(super) fn reveal(&self, start: &Job) -> Job {
         let mut start = start.clone();
         if let Some(entry) = &mut start.entry {

@@ -1,4 +1,4 @@
-//! The driver `manual`: the operator runs a script on the host for each job.
+//! The `manual` driver: the operator runs a script on the host for each job.
 //!
 //! No host is probed, so each script finds the member's unit and directories itself (`shell/discover/`).
 

@@ -1,7 +1,7 @@
-//! The driver `process`: etcd on this machine, for sandboxes, rehearsals and tests.
+//! The `process` driver: etcd on this machine, for sandboxes, rehearsals and tests.
 //!
-//! A member's files are under `process.root`, in one folder for each host that it has run on:
-//! `infra0/127.0.0.11` has `data`, `etcd.log` and `etcd.pid`.
+//! A member's files are under `process.root`, in one directory for each host that it has run on: `infra0/127.0.0.11`
+//! has `data`, `etcd.log` and `etcd.pid`.
 
 mod originals;
 mod report;
@@ -38,22 +38,22 @@ pub(super) struct ProcessDriver {
     pub topology: Topology,
     /// The etcd binary.
     etcd: PathBuf,
-    /// The folder that has a folder for each member.
+    /// The directory that holds a subdirectory for each member.
     root: PathBuf,
 }
 
 /// Where the files of a member belong, and where its data is now.
 struct MemberFolders {
-    /// The folder for the member's name and address in this job.
+    /// The directory for the member's name and address in this job.
     current: PathBuf,
-    /// The folder for an earlier name or address, if the data is still there.
+    /// The directory for an earlier name or address, if the data is still there.
     previous: Option<PathBuf>,
 }
 
 impl ProcessDriver {
     pub(super) fn new(topology: &Topology, folder: &Path) -> Self {
         let settings = topology.driver.process.clone().unwrap_or_default();
-        // The scripts work in the root directory.
+        // Make the path absolute, because the scripts run in `/`.
         let folder = &absolute(Path::new(".").join(folder)).unwrap_or(folder.to_owned());
         Self {
             topology: topology.clone(),
@@ -77,6 +77,7 @@ impl ProcessDriver {
         self.store_originals(job, &after)
     }
 
+    /// Renames a removed member's leftover data in the directory where a new member starts.
     pub(super) async fn put_aside_removed(
         &self,
         start: &Job,
@@ -90,6 +91,7 @@ impl ProcessDriver {
         let Some(job) = job.filter(|_| found.disk.state != DiskState::PutAside) else {
             return Ok(());
         };
+
         let host = Host { aside_suffix: Some(owner.removed_suffix()), ..self.host(start) };
         local::run(&Script::new(&job, &host), say).await
     }
@@ -104,12 +106,14 @@ impl ProcessDriver {
         if !job.starts() {
             return Ok(());
         }
+
         force_new_cluster::check(job, &self.host(job)).await?;
         self.rejected_settings(&self.settings(job).reveal(job))
             .await
             .map_or(Ok(()), |rejected| Err(rejected.refusal(&job.place().host, &job.member)))
     }
 
+    /// Runs a trial start of etcd with the job's settings, and returns the rejection if there is one.
     async fn rejected_settings(&self, job: &Job) -> Option<RejectedSettings> {
         let inherited = env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
@@ -117,6 +121,7 @@ impl ProcessDriver {
             .chain(job.settings())
             .map(|(name, value)| (Key::from_variable(&name), value))
             .collect();
+
         let asks = trial_start::command(self.etcd.to_str()?, &values)?;
         let script = format!("as_etcd() {{ \"$@\"; }}\n{asks}\n");
         let mut output = String::new();
@@ -134,16 +139,18 @@ impl ProcessDriver {
     /// Refuses a plan that starts a member if there is no etcd to start.
     pub(super) fn check_etcd(&self) -> Result<(), Finding> {
         check_system(env::consts::OS)?;
+
         let is_named = self.etcd.parent() == Some(Path::new(""));
         let exists = if is_named { is_on_path(&self.etcd) } else { is_program(&self.etcd) };
         if exists {
             return Ok(());
         }
+
         Err(Finding::refusal("E0512", format!("there is no program `{}`", self.etcd.display()))
             .help("install etcd at that path"))
     }
 
-    /// Refuses a restore that lacks its program or room, or whose backup the installed etcd cannot serve.
+    /// Refuses a restore if `etcdutl` or disk space is missing, or if the installed etcd cannot serve the backup.
     pub(super) async fn check_restore(
         &self,
         job: &Job,
@@ -152,15 +159,18 @@ impl ProcessDriver {
         if !matches!(job.op(), Op::Restore { .. }) {
             return Ok(());
         }
+
         let etcd = self.version().await;
         self.check_restorer(etcd)?;
         let Some(backup) = backup else { return Ok(()) };
         backup.check_etcd(etcd)?;
+
         let folder = self.folders(job).current;
         // An interrupted restore has passed this check, and its leftover takes some of the room.
         if folder.join("data/restored").exists() {
             return Ok(());
         }
+
         let Some(free) = free_bytes(&folder) else { return Ok(()) };
         let needed = backup.size.0 + WAL_SPACE / 2;
         data_owner::check_room_for_restore(
@@ -171,7 +181,8 @@ impl ProcessDriver {
         )
     }
 
-    /// A new member has the leader's database twice until it has applied it, and two WAL segments.
+    /// Whether the disk is too full for a new member, which needs two WAL segments, and two copies of the leader's
+    /// database until it has applied the snapshot.
     pub(super) fn lacks_room_for_new_member(&self, job: &Job, live: &Observation) -> bool {
         let largest =
             live.voters().filter_map(|voter| Some(voter.db_size?.0)).max().unwrap_or_default();
@@ -191,7 +202,8 @@ impl ProcessDriver {
         version
     }
 
-    /// Searches where `recover/restore.sh` does. From 3.6 on, etcdctl cannot restore.
+    /// Refuses a restore if no restore tool is found where `recover/restore.sh` looks. From 3.6 on, etcdctl cannot
+    /// restore.
     fn check_restorer(&self, etcd: Option<Version>) -> Result<(), Finding> {
         let has =
             |name: &str| is_program(&self.etcd.with_file_name(name)) || is_on_path(name.as_ref());
@@ -204,11 +216,12 @@ impl ProcessDriver {
         )))
     }
 
-    /// After a change of name or address, stops the member and moves its data to the new folder.
+    /// After a change of name or address, stops the member and moves its data to the new directory.
     async fn move_to_current_folder(&self, job: &Job) -> Result<(), Finding> {
         let MemberFolders { current, previous: Some(previous) } = self.folders(job) else {
             return Ok(());
         };
+
         local::run(&self.script(&job.stop_at(job.place())), &mut |_| {}).await?;
         fs::create_dir_all(&current)
             .and_then(|()| fs::rename(previous.join("data"), current.join("data")))
@@ -227,6 +240,7 @@ impl ProcessDriver {
         let data_dir = |folder: PathBuf| Some(folder.join("data").display().to_string());
         let is_move = matches!(job.op(), Op::MoveData { .. });
         let source = data_dir(previous.clone().unwrap_or_default());
+
         Host {
             runner: Some(Runner::Process),
             data_dir: data_dir(previous.filter(|_| !is_move).unwrap_or(current)),
@@ -243,13 +257,15 @@ impl ProcessDriver {
         }
     }
 
-    /// Except in a move, data in the current folder takes precedence, even if it is another member's.
+    /// Finds the member's directory for this job, and an earlier one that still holds its data. Except in a move, data
+    /// in the current directory takes precedence, even if it is another member's.
     fn folders(&self, job: &Job) -> MemberFolders {
         let folder =
             |name: &str, host: &str| self.root.join(folder_name(name)).join(folder_name(host));
         let has_data = |folder: &PathBuf| folder.join("data/member").exists();
         let current = folder(job.name(), &job.place().host);
         let Some(live) = &job.live else { return MemberFolders { current, previous: None } };
+
         let hosts = match job.op() {
             Op::MoveData { from, .. } => [&*from.host; 2],
             _ if has_data(&current) => return MemberFolders { current, previous: None },
@@ -272,7 +288,7 @@ impl ProcessDriver {
     }
 }
 
-/// The scripts find etcd's processes in `/proc`, and lock with `flock`.
+/// Refuses any system but Linux: the scripts find etcd's processes in `/proc`, and lock with `flock`.
 fn check_system(system: &str) -> Result<(), Finding> {
     if system == "linux" {
         return Ok(());
@@ -287,7 +303,7 @@ fn folder_name(text: &str) -> String {
     if name.starts_with('.') { format!("_{name}") } else { name }
 }
 
-/// The room on the disk that a folder is on, or would be on.
+/// Returns the free space on the disk that a directory is on, or would be created on.
 fn free_bytes(folder: &Path) -> Option<u64> {
     let disk = folder.ancestors().find_map(|folder| statvfs(folder).ok())?;
     Some(disk.f_bavail.saturating_mul(disk.f_frsize))

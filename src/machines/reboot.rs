@@ -1,6 +1,6 @@
 //! Reboots a host. `apply/session/reboot.rs` says when.
 //!
-//! A reboot is no job of a driver's `perform`, so that no driver that runs its scripts on this machine can get one.
+//! Reboots bypass the drivers' `perform`, so that a driver that runs its scripts locally cannot reboot this machine.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::plan::preflight::reboots::own_host;
 use crate::plan::preflight::review;
 
 impl Machines {
-    /// Checks the hosts of a plan's reboots as they are now. The warnings were shown before the first step.
+    /// Checks again that the plan's hosts can be rebooted. Ignores warnings, which were shown before the first step.
     pub(crate) async fn check_reboots(&self, plan: &Document) -> Result<(), Finding> {
         let findings = match &self.driver {
             HostDriver::Ssh(ssh) => review(plan, &ssh.fresh_facts(&plan.base).await, None).findings,
@@ -27,7 +27,7 @@ impl Machines {
         findings.into_iter().find(|found| found.severity > Severity::Warning).map_or(Ok(()), Err)
     }
 
-    /// The current boot of a job's host. `None`: this driver cannot tell.
+    /// Returns the current boot id of a job's host, or `None` if this driver cannot read it.
     pub(crate) async fn boot_id(&self, job: &Job) -> Result<Option<BootId>, Finding> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Ok(None) };
         ssh.boot_id(&job.place().host).await.map(Some)
@@ -46,6 +46,7 @@ impl Machines {
         if let HostDriver::Ssh(ssh) = &self.driver {
             return ssh.reboot(job, boot).await;
         }
+
         let call = Call {
             program: plan.reboot_program().unwrap_or_default(),
             folder: &self.folder,
@@ -64,7 +65,8 @@ impl Machines {
             }
             findings.extend(self.check_data(&job).await.err());
         }
-        // The script for a person makes its own checks.
+
+        // Without a program, the operator runs a script that makes its own checks.
         if let Some(name) = plan.reboot_program().and_then(<[_]>::first) {
             findings.push(if self.is_runnable(name) {
                 Finding::warning("W0514", "what the hosts start after a reboot is not checked")
@@ -77,16 +79,19 @@ impl Machines {
                 Finding::refusal("E0511", message)
             });
         }
+
         findings
     }
 }
 
-/// Only for an address of its own does a machine choose that same address as the source. No packet is sent.
+/// Whether `host` is this machine. An IP address is local if the kernel chooses it as the source for a connection to
+/// itself. No packet is sent.
 fn is_this_machine(host: &str) -> bool {
     let Ok(address) = host.parse::<IpAddr>() else {
         let system = rustix::system::uname();
         return host == "localhost" || system.nodename().to_bytes() == host.as_bytes();
     };
+
     let any: IpAddr =
         if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let source = UdpSocket::bind((any, 0)).and_then(|socket| {

@@ -1,7 +1,7 @@
-//! Runs the operator's own programs: those of the driver `exec`, and the hooks.
+//! Runs the operator's own programs: those of the `exec` driver, and the hooks.
 //!
-//! They run without a shell, in the folder of the topology file. In their environment, `ETCDPLAN_*` describes
-//! the job, and `ETCD_*` can be passed to etcd unchanged.
+//! They run without a shell, in the directory of the topology file. In their environment, `ETCDPLAN_*` describes the
+//! job, and `ETCD_*` can be passed to etcd unchanged.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,21 +18,22 @@ use crate::machines::subprocess::{self, OnLine};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
-/// One call of a program.
+/// One invocation of a hook or of an `exec` driver's program.
 pub(super) struct Call<'a> {
     /// The program and its arguments.
     pub program: &'a [String],
-    /// The folder of the topology file.
+    /// The directory of the topology file, in which the program runs.
     pub folder: &'a Path,
     pub variables: BTreeMap<String, String>,
 }
 
 impl Call<'_> {
-    /// The error says how the program has failed.
+    /// Runs the program, and passes each line of its output to `on_line`. The error describes how it failed.
     pub(super) async fn run(self, limit: Duration, on_line: &mut OnLine<'_>) -> Result<(), String> {
         let [name, arguments @ ..] = self.program else { return Ok(()) };
         let mut command = Command::new(local::program_path(self.folder, name));
         command.args(arguments).current_dir(self.folder).envs(self.variables);
+
         match subprocess::run(&mut command, "", limit, on_line).await {
             Ok(Some(status)) if status.success() => Ok(()),
             Ok(Some(status)) => Err(format!("`{name}` ended with {status}")),
@@ -42,7 +43,7 @@ impl Call<'_> {
     }
 }
 
-/// All variables that a program gets.
+/// Returns all environment variables that are set for a program.
 pub(super) fn variables(topology: &Topology, action: &str, job: &Job) -> BTreeMap<String, String> {
     let mut all = environment(job);
     all.insert("ETCDPLAN_ACTION".to_owned(), action.to_owned());
@@ -54,7 +55,7 @@ pub(super) fn variables(topology: &Topology, action: &str, job: &Job) -> BTreeMa
     all
 }
 
-/// The description of the job, and etcd's settings.
+/// Returns the `ETCDPLAN_*` variables that describe a job, and the `ETCD_*` settings of its member.
 pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
     let (place, previous) = (job.place(), job.origin());
     let (live, entry) = (job.live.as_ref(), job.entry.as_ref());
@@ -65,6 +66,7 @@ pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
         (true, true) => "empty",
         (true, false) => "present",
     };
+
     let mut all = job.settings();
     let mut set = |name: &str, value: String| all.insert(name.to_owned(), value);
     set("ETCDPLAN_STEP", format!("s{}", job.step.unwrap_or_default()));
@@ -79,6 +81,7 @@ pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
     set("ETCDPLAN_DATA_DIR", place.data_dir.clone().unwrap_or_default());
     set("ETCDPLAN_PREVIOUS_DATA_DIR", previous.data_dir.clone().unwrap_or_default());
     set("ETCDPLAN_DATA", data.to_owned());
+
     if let Some((lost, new)) = job.kind.replaced_cluster() {
         set("ETCDPLAN_CLUSTER_ID", lost.to_string());
         set("ETCDPLAN_NEW_CLUSTER_ID", new.to_string());
@@ -87,6 +90,7 @@ pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
             set(&format!("ETCDPLAN_ASIDE_{name}"), renamed.unwrap_or_default());
         }
     }
+
     if let Some(suffix) = job.quarantine_suffix() {
         set("ETCDPLAN_CLUSTER_ID", text(job.cluster));
         for (name, dir) in [("DIR", &place.data_dir), ("WAL_DIR", &place.wal_dir)] {
@@ -94,12 +98,14 @@ pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
             set(&format!("ETCDPLAN_ASIDE_{name}"), text(aside));
         }
     }
+
     if let Op::Restore { from, raise_revisions, token, .. } = job.op() {
         let backup = if let Origin::Backup { path, .. } = from { path.as_str() } else { "" };
         set("ETCDPLAN_BACKUP", backup.to_owned());
         set("ETCDPLAN_REVISION_BUMP", raise_revisions.to_string());
         set("ETCD_INITIAL_CLUSTER_TOKEN", token.to_owned());
     }
+
     all
 }
 

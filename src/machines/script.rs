@@ -23,22 +23,22 @@ use parts::{Part, Recipe};
 pub(super) use host::{FileWrite, Host, MoveSource, OriginalsWrite, Runner};
 pub(super) use run::{UNLIMITED, with_stderr};
 
-/// What runs on a host, as root.
+/// A shell script that runs on a host, as root.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
-    /// What it does: `start m4`.
+    /// What the script does, such as `start m4`.
     pub purpose: String,
     /// The host, as the driver reaches it.
     pub host: String,
     text: String,
     /// The text with placeholders instead of secrets, for the journal.
     withheld: Option<String>,
-    /// What it does, in a few lines. Empty over ssh.
+    /// A summary of the script for the operator, in a few lines. Empty over ssh.
     pub(crate) outline: Vec<Text>,
 }
 
 impl Script {
-    /// The script that performs a job, for a person or on this machine.
+    /// Builds the script for a job on a host that was not probed. The operator runs it, or it runs on this machine.
     pub(super) fn new(job: &Job, host: &Host) -> Self {
         let outline = outline::outline(job, host);
         Self { outline, ..Self::assemble(&Recipe::by_hand(job, host), job, host) }
@@ -73,20 +73,20 @@ impl Script {
         Self::assemble(&Recipe::check_not_forced(), job, host)
     }
 
-    /// A read-only script that prints `true` or `false`.
+    /// Builds a read-only script that prints whether the member has installed the leader's snapshot: `true` or `false`.
     pub(super) fn has_installed_snapshot(job: &Job, data_dir: String) -> Self {
         let main = "if has_installed_snapshot; then echo true; else echo false; fi";
         let recipe = Recipe { verb: "inspect", main, parts: vec![Part::MemberData] };
         Self::assemble(&recipe, job, &Host { data_dir: Some(data_dir), ..Host::default() })
     }
 
-    /// Prints the id of each process that has the member's data open.
+    /// Builds a script that prints the id of each process that has the member's data open.
     pub(super) fn process_ids(job: &Job, data_dir: String) -> Self {
         let recipe = Recipe { verb: "inspect", main: "processes", parts: vec![Part::MemberData] };
         Self::assemble(&recipe, job, &Host { data_dir: Some(data_dir), ..Host::default() })
     }
 
-    /// Replaces the originals on the host of a job.
+    /// Builds a script that replaces the saved original settings on a job's host.
     pub(super) fn store_originals(job: &Job, originals: OriginalsWrite) -> Self {
         let recipe = Recipe {
             verb: "store the original settings of",
@@ -96,12 +96,12 @@ impl Script {
         Self::assemble(&recipe, job, &Host { originals: Some(originals), ..Host::default() })
     }
 
-    /// Sets the script without secrets. The journal records it instead of this one, and the outline comes from it.
+    /// Attaches a copy of the script without secrets. The journal records that copy, and the outline comes from it.
     pub(super) fn recorded_as(self, withheld: Self) -> Self {
         Self { withheld: Some(withheld.text), outline: withheld.outline, ..self }
     }
 
-    /// The text for a journal.
+    /// Returns the text to record in the journal: the copy without secrets, if one was attached.
     pub(crate) fn without_secrets(&self) -> &str {
         self.withheld.as_ref().unwrap_or(&self.text)
     }
@@ -133,6 +133,7 @@ impl Script {
         if recipe.parts.contains(&Part::WriteSettingsOverSsh) {
             functions += &variables::each_file(&host.files);
         }
+
         let is_used = |name: &str| {
             let uses = [format!("${name}"), format!("${{{name}")];
             uses.iter().any(|usage| recipe.main.contains(usage) || functions.contains(usage))
@@ -140,6 +141,7 @@ impl Script {
         let values = variables::all(job, host).into_iter().filter(|(name, _)| is_used(name));
         let values: Vec<_> =
             values.map(|(name, value)| format!("{name}={}", quote(&value))).collect();
+
         let (values, main) = (values.join("\n"), recipe.main.trim_end().replace('\n', "\n  "));
         Self {
             purpose: format!("{} {}", recipe.verb, job.member),
@@ -158,7 +160,7 @@ pub(super) fn probe_functions() -> String {
     Part::joined(&parts::PROBE)
 }
 
-/// A call of one function of `kubernetes/api_server.sh`.
+/// Builds a script that calls one function of `kubernetes/api_server.sh`.
 pub(super) fn for_api_server(function: &str, server: &ApiServer) -> String {
     let functions =
         Part::joined(&[Part::MemberData, Part::LockHost, Part::StopPod, Part::ApiServer]);
@@ -166,7 +168,7 @@ pub(super) fn for_api_server(function: &str, server: &ApiServer) -> String {
     format!("ADDRESS={}\n{functions}\n{function} {manifests} </dev/null", quote(&server.address))
 }
 
-/// The assignments that the guards of a stop need, so that a probe can call them.
+/// Returns the shell variable assignments that a stop's safety checks need, so that a probe can run those checks.
 pub(super) fn guard_variables(facts: &HostFacts) -> String {
     let mut all = variables::of_runner(Some(&Runner::of(&facts.supervisor, false)));
     all.push(("DATA_DIR", facts.data.path.clone()));

@@ -1,4 +1,4 @@
-//! The driver `ssh`: it probes each host, decides on this machine, and sends scripts that only guard and act.
+//! The `ssh` driver: it probes each host, decides on this machine, and sends scripts that only guard and act.
 
 mod api_server;
 mod etcd_access;
@@ -53,22 +53,22 @@ pub(super) struct SshDriver {
     pub topology: Topology,
     /// The wrapper keeps the released `Machines` unwind safe, which tokio's `Child` is not.
     client: AssertUnwindSafe<SshClient>,
-    /// What the probe before the first step has found.
+    /// The results of the probe before the first step.
     gathered: Gathered,
-    /// What the last probe for a plan has found.
+    /// The results of the last probe during planning, which the run may reuse.
     planned: Mutex<Option<Gathered>>,
-    /// The changes of settings that the operator has seen. `None`: the hosts were not checked before this run.
+    /// The settings changes that the operator has seen, or `None` if the hosts were not checked before this run.
     approved: Option<Vec<MemberChanges>>,
-    /// The originals that each start keeps, by the check of the hosts.
+    /// The original settings that each member's start saves, according to the check of the hosts.
     pub originals: BTreeMap<Name, StartOriginals>,
-    /// The restarts of a change, in their order.
+    /// The plan's restart jobs, in order. Empty in a recovery.
     pub rolling_restarts: Vec<Job>,
     uploads: AssertUnwindSafe<Uploads>,
     digests: DigestCache,
 }
 
 impl Machines {
-    /// Without a terminal, only the environment can give a password for sudo.
+    /// Sets the terminal for prompts and warnings. Without one, a sudo password can only come from the environment.
     pub(crate) fn with_terminal(mut self, terminal: impl Terminal + 'static) -> Self {
         if let HostDriver::Ssh(ssh) = &mut self.driver {
             ssh.client.login.terminal = Some(Arc::new(terminal));
@@ -76,7 +76,7 @@ impl Machines {
         self
     }
 
-    /// The driver takes the same way to a host as the tunnels do.
+    /// Makes the driver reach hosts by the same ssh route as the tunnels.
     pub(crate) fn with_access(mut self, access: &SshAccess) -> Self {
         if let HostDriver::Ssh(ssh) = &mut self.driver {
             ssh.client.login.sibling.clone_from(&access.like);
@@ -92,14 +92,14 @@ impl Machines {
         self
     }
 
-    /// Begins to log in to the hosts of the file.
+    /// Starts logging in to the hosts in the topology file, without waiting for the logins to finish.
     pub(crate) async fn log_in_ahead(&self) {
         let HostDriver::Ssh(ssh) = &self.driver else { return };
         let hosts: BTreeSet<_> = ssh.topology.members.iter().map(MemberSpec::address).collect();
         join_all(hosts.into_iter().map(|host| ssh.client.log_in_ahead(host))).await;
     }
 
-    /// For anything that may have changed a host without the driver.
+    /// Clears the cached probe results. Call it when something other than the driver may change a host.
     pub(super) fn forget_answers(&self) {
         if let HostDriver::Ssh(ssh) = &self.driver {
             ssh.client.recent.forget();
@@ -172,12 +172,12 @@ impl SshDriver {
         self.approved.as_deref()
     }
 
-    /// The hosts of all live members and all entries, with the last start of each member.
+    /// Reports on the hosts of all members in the cluster or in the file, including each member's last start.
     pub(super) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
         probe::examine(&self.client, &self.topology, live).await
     }
 
-    /// The same for the member of one job.
+    /// Probes the host of one job afresh, and reports on it and on its member's last start.
     pub(super) async fn report(
         &self,
         job: &Job,
@@ -196,6 +196,7 @@ impl SshDriver {
         let template = self.gathered.templates.get(&job.member).filter(|_| arrives);
         let target = Target::of_job(job, &self.topology, found);
         let mut probed = Box::pin(Probed::find(&self.client, target, template)).await?;
+
         // The listeners were planned with these addresses.
         probed.facts.resolved = found.map(|found| found.resolved.clone()).unwrap_or_default();
         probed.facts.crash_history = found.and_then(|found| found.crash_history.clone());

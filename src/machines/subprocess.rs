@@ -35,8 +35,8 @@ pub(super) const SUDO_PASSWORD: &str = "ETCDPLAN_SUDO_PASSWORD";
 const PASSWORD_VARIABLES: [&str; 5] =
     ["ETCDPLAN_PASSWORD", "ETCDPLAN_USER", "ETCDCTL_PASSWORD", "ETCDCTL_USER", SUDO_PASSWORD];
 
-/// Writes `input` to the program, and passes each line of output to `on_line`. `None`: the program timed out,
-/// and its process group was killed.
+/// Runs a program with `input` on stdin, and passes each line of output to `on_line`. Returns `None` if it timed out,
+/// in which case its process group is killed.
 pub(super) async fn run(
     command: &mut Command,
     input: &str,
@@ -45,16 +45,19 @@ pub(super) async fn run(
 ) -> io::Result<Option<ExitStatus>> {
     let stdin = if input.is_empty() { Stdio::null() } else { Stdio::piped() };
     let command = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
+
     // The arguments are left out: those of a hook may be a script with a password.
     let mut logged = Logged::begin(format!("run {}", command.as_std().get_program().display()));
     let child = without_password(command).process_group(0).spawn();
     let mut child = child.inspect_err(|error| logged.end(error))?;
     let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     let mut running = Running(group);
+
     if let Some(mut stdin) = child.stdin.take() {
         // The write fails if the program has exited. Its stderr and exit status report why.
         let _ = stdin.write_all(input.as_bytes()).await;
     }
+
     let mut on_line = |pipe: Pipe, line: String| {
         if pipe == Pipe::Err {
             logged.stderr(&line);
@@ -66,6 +69,7 @@ pub(super) async fn run(
     if let Ok(status) = ended {
         return status.inspect(|status| logged.end(status)).map(Some);
     }
+
     logged.end("timed out");
     if let Some(group) = group {
         terminate(&mut child, group).await;
@@ -73,7 +77,8 @@ pub(super) async fn run(
     Ok(None)
 }
 
-/// A process group that is terminated if the wait for it is dropped. It must not act after its run has released the lock.
+/// A guard that terminates a process group if the wait for it is cancelled, so that the program cannot act after the
+/// run has released the lock.
 struct Running(Option<Pid>);
 
 impl Drop for Running {
@@ -93,6 +98,7 @@ async fn forward_output(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Resu
     let (Some(out), Some(err)) = (child.stdout.take(), child.stderr.take()) else {
         return child.wait().await;
     };
+
     let (mut out, mut err) = (BufReader::new(out).split(b'\n'), BufReader::new(err).split(b'\n'));
     let (mut out_is_open, mut err_is_open, mut ended) = (true, true, false);
     while out_is_open || err_is_open {
@@ -115,6 +121,7 @@ async fn forward_output(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Resu
             (_, Pipe::Err) => err_is_open = false,
         }
     }
+
     child.wait().await
 }
 
@@ -128,6 +135,7 @@ async fn terminate(child: &mut Child, group: Pid) {
             sleep(Duration::from_millis(10)).await;
         }
     };
+
     if timeout(TERM_TO_KILL, gone).await.is_err() {
         let _ = kill_process_group(group, Signal::KILL);
         let _ = child.wait().await;

@@ -10,10 +10,11 @@ use crate::config::Values;
 use crate::evidence::hosts::RejectedSettings;
 use crate::machines::script::quote;
 
-/// The shell command that asks. It needs a function `as_etcd` that runs its arguments. `None`: there is nothing to ask.
+/// Builds the shell command for a trial start, or returns `None` if there are no settings to try. The command needs a
+/// function `as_etcd` that runs its arguments.
 ///
-/// A wrapper may add its own data directory or configuration file, and would then start a server. So only a program that
-/// contains etcd's message about that directory is run.
+/// A wrapper may add its own data directory or configuration file, and would then start a server. So only a program
+/// that contains etcd's message about that directory is run.
 pub(super) fn command(program: &str, values: &Values) -> Option<String> {
     let tried = RejectedSettings::to_try(values)?;
     let variables: Vec<_> =
@@ -26,7 +27,7 @@ pub(super) fn command(program: &str, values: &Values) -> Option<String> {
     ))
 }
 
-/// Reads the output of [`command`]. Any other failure than that of the validation says nothing about a real start.
+/// Finds etcd's validation error in the output of [`command`]. Other failures say nothing about a real start.
 pub(super) fn rejection(output: &str, values: &Values) -> Option<RejectedSettings> {
     let reason = output.lines().find_map(|line| match line.parse::<Value>() {
         Ok(entry) if entry.get("msg")? == "failed to verify flags" => {

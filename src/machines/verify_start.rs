@@ -1,10 +1,10 @@
-//! Whether a process that was just started has the settings that the plan has shown.
+//! Checks that a newly started process has the settings that the plan showed.
 
 use crate::base::finding::{Finding, code};
 use crate::evidence::hosts::{Drift, HostFacts};
 use crate::plan::job::Job;
 
-/// Whether a start has settings that only the host can show.
+/// Whether a start involves settings that can only be verified on the host.
 pub(super) fn is_needed(start: &Job) -> bool {
     start.entry.as_ref().is_some_and(|entry| {
         !entry.host.env.is_empty()
@@ -14,7 +14,8 @@ pub(super) fn is_needed(start: &Job) -> bool {
     })
 }
 
-/// An error for a difference that was seen. A warning if the settings of the process cannot be read.
+/// Compares a started member's settings with the file. Fails with an error if they differ, and with a warning if the
+/// process's settings cannot be read.
 pub(super) fn compare(start: &Job, mut facts: HostFacts) -> Result<(), Finding> {
     let Some(entry) = &start.entry else { return Ok(()) };
     let unread = facts.process.take_if(|process| process.settings.is_none());
@@ -22,6 +23,7 @@ pub(super) fn compare(start: &Job, mut facts: HostFacts) -> Result<(), Finding> 
     if drift.from_file.is_empty() {
         return unread.map_or(Ok(()), |_| Err(not_verified(start)));
     }
+
     let message =
         format!("{} was started, but its settings differ from the topology file", entry.name);
     Err(Finding::error("E0518", message)
@@ -34,7 +36,8 @@ pub(super) fn not_verified(start: &Job) -> Finding {
         .detail("its process cannot be read, or it uses a configuration file that is unknown or has changed since")
 }
 
-/// *Not yet*: a wrapper may take any time to start etcd, and only that process shows which settings it has passed on.
+/// Builds the "not yet" finding for a start without an etcd process. A wrapper may take any time to start etcd, and
+/// only that process shows which settings the wrapper passed on.
 pub(super) fn no_process(start: &Job) -> Finding {
     let (member, host) = (&start.member, &start.place().host);
     let message = format!("{member} was started, but no etcd has opened its data on `{host}`");

@@ -1,4 +1,4 @@
-//! Keeps the originals of a local member in `originals.json`, above the folders of its addresses.
+//! Keeps a local member's original settings in `originals.json`, next to its per-address directories.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -33,12 +33,14 @@ impl ProcessDriver {
         self.store_originals(job, &local.file.without_obsolete(&job.managed, &host))
     }
 
+    /// Writes the member's originals file, and deletes the one under its former name.
     pub(super) fn store_originals(&self, job: &Job, file: &OriginalsFile) -> Result<(), Finding> {
         let folder = self.folder_of(job.name());
         let mut stored = store(&folder, file);
         if let Some(former) = self.former_folder(job) {
             stored = stored.and_then(|()| store(&former, &OriginalsFile::default()));
         }
+
         stored.map_err(|error| {
             let path = folder.join(FILE_NAME);
             Finding::error("E0003", format!("cannot write `{}`: {error}", path.display()))
@@ -49,7 +51,7 @@ impl ProcessDriver {
         self.root.join(folder_name(member))
     }
 
-    /// The folder of a member that the job renames.
+    /// Returns the directory for the member's former name, if the job renames the member.
     fn former_folder(&self, job: &Job) -> Option<PathBuf> {
         let previous = self.folders(job).previous?;
         let folder = previous.parent()?;
@@ -57,7 +59,7 @@ impl ProcessDriver {
     }
 }
 
-/// Replaces the file durably. Only its owner can read it.
+/// Durably replaces the originals file, or deletes it if there is nothing to keep. Only its owner can read it.
 fn store(folder: &Path, file: &OriginalsFile) -> io::Result<()> {
     let (path, text) = (folder.join(FILE_NAME), file.text());
     if fs::read_to_string(&path).ok() == text {

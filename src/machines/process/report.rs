@@ -1,4 +1,4 @@
-//! What this machine shows of a member of the driver `process`, in the terms of a probed host.
+//! Reports on a member of the `process` driver, in the same form as a probe of a remote host.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -26,6 +26,7 @@ impl ProcessDriver {
             let member = live.members.iter().rfind(|member| fits(entry, member));
             Job { live: member.cloned(), ..Job::at_home(entry) }
         });
+
         let mut reports: Vec<_> = jobs.map(|job| self.report(&job)).collect();
         let mut sites: Vec<_> = reports.iter_mut().map(|report| &mut report.site).collect();
         add_histories(&mut sites, live, &LocalDatabases).await;
@@ -39,6 +40,7 @@ impl ProcessDriver {
         let runs_at = process.and_then(|_| seconds(&now()));
         let sources = [end_of(&beside("etcd.log")).unwrap_or_default()];
         let log = EtcdLog::read(&sources, &[], runs_at);
+
         // Somebody may have started it without a pid file.
         let is_open = storage::is_in_use(path.as_ref());
         // On its way out, etcd closes its data and then waits up to a second for its peers' connections.
@@ -51,6 +53,7 @@ impl ProcessDriver {
             None if log.is_fatal => RunState::Failed,
             None => RunState::Vanished,
         };
+
         let file = Path::new(&path).join("member/snap/db");
         let database = DatabaseExcerpt::whole(&file);
         let written = file.metadata().and_then(|file| file.modified()).ok();
@@ -67,6 +70,7 @@ impl ProcessDriver {
         facts.readiness.free_kib = free_bytes(facts.data.path.as_ref()).map(|bytes| bytes >> 10);
         let wal = storage::segments(&Path::new(&path).join("member/wal")).unwrap_or_default();
         facts.readiness.wal_files = wal.iter().map(|file| storage::first_index(file)).collect();
+
         let site = Site {
             host: job.place().host.clone(),
             entry: job.entry.as_ref().map(|entry| entry.name.clone()),
@@ -86,7 +90,8 @@ impl ProcessDriver {
     }
 }
 
-/// Data that this user cannot read counts as not found, and not as lost.
+/// Reads the state and owner of a data directory from the start of its WAL. Data that this user cannot read counts as
+/// not found, rather than lost.
 fn read_headers(path: &str) -> DataDirectory {
     let member = Path::new(path).join("member");
     let head = || {
@@ -96,6 +101,7 @@ fn read_headers(path: &str) -> DataDirectory {
         File::open(first.ok_or(io::ErrorKind::NotFound)?)?.take(16 << 10).read_to_end(&mut head)?;
         io::Result::Ok(head)
     };
+
     let names = fs::read_dir(path).into_iter().flatten().flatten();
     let names = names.filter_map(|entry| entry.file_name().into_string().ok());
     let aside: Vec<_> = names.filter(|name| name.starts_with("member.")).collect();
@@ -110,6 +116,7 @@ fn read_headers(path: &str) -> DataDirectory {
         last_renamed,
         ..<_>::default()
     };
+
     match head() {
         Ok(head) => {
             let data =
@@ -127,7 +134,8 @@ fn read_headers(path: &str) -> DataDirectory {
     }
 }
 
-/// The process of a pid file, unless its id has been reused by one that works in another folder.
+/// Returns the id and state of the process in a pid file. Returns `None` if it has exited, or if the id now belongs to
+/// a process with a different working directory.
 pub(super) fn process_in(file: &Path) -> Option<(u32, RunState)> {
     let pid: u32 = fs::read_to_string(file).ok()?.trim().parse().ok()?;
     let folder = fs::read_link(format!("/proc/{pid}/cwd")).ok()?;

@@ -49,7 +49,7 @@ pub(super) fn running_settings(data: &Path) -> Option<Values> {
     settings_of(holder(&data.join("member/snap/db"), started)?)
 }
 
-/// The process that has a database open: the one that was `started`, unless that is a wrapper.
+/// Finds the process that has a database open. Tries `started` first, which may be only a wrapper.
 fn holder(database: &Path, started: Option<u32>) -> Option<u32> {
     let database = database.canonicalize().ok()?;
     let all = fs::read_dir("/proc").ok()?.flatten();
@@ -60,7 +60,7 @@ fn holder(database: &Path, started: Option<u32>) -> Option<u32> {
     })
 }
 
-/// `None`: they cannot be read, or are in a configuration file.
+/// Reads a process's settings from `/proc`. Returns `None` if they cannot be read, or are in a configuration file.
 fn settings_of(pid: u32) -> Option<Values> {
     let words = |name| {
         let bytes = fs::read(format!("/proc/{pid}/{name}")).ok()?;
@@ -71,6 +71,7 @@ fn settings_of(pid: u32) -> Option<Values> {
                 .collect::<Vec<_>>(),
         )
     };
+
     let environment = words("environ")?;
     let pairs = environment.iter().filter_map(|variable| variable.split_once('='));
     let environment = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();

@@ -23,33 +23,34 @@ pub(in crate::machines) struct Host {
     pub is_guess: bool,
     /// Where a move takes the data from.
     pub move_source: Option<MoveSource>,
-    /// What etcd is started with, for a script that compares and writes settings itself.
+    /// The settings that etcd is started with, for a script that compares and writes settings itself.
     pub settings: BTreeMap<String, String>,
-    /// Whether that script may write the settings.
+    /// Whether the script may write `settings`, rather than only compare them.
     pub may_write_settings: bool,
     /// The edited settings files, for a script over ssh, which does not compare settings.
     pub files: Vec<FileWrite>,
-    /// The originals of those settings, if they change.
+    /// The update to the host's saved original settings, if they change.
     pub originals: Option<OriginalsWrite>,
     /// Whether the driver knows that nothing starts the stopped member again.
     pub is_disabled: bool,
     /// Another unit or manifest that starts etcd on this data.
     pub other_starter: Option<Starter>,
-    /// The paths of the programs on the host. `None`: the script looks one up on `PATH`.
+    /// The path of etcd on the host. If this or one of the next two paths is `None`, the script searches for the
+    /// program.
     pub etcd: Option<String>,
     pub etcdplan: Option<String>,
     pub etcdutl: Option<String>,
     /// The path of the backup, if it was uploaded to the host.
     pub backup: Option<String>,
-    /// The ending of the name that data is put aside under, if it is not the job's usual one.
+    /// The suffix for renamed data, if it differs from the job's usual one.
     pub aside_suffix: Option<String>,
     /// The user who gets restored data; by default, the owner of the data directory.
     pub owner: Option<String>,
-    /// The boot that a reboot is to end.
+    /// The host's boot id before a reboot.
     pub boot: Option<BootId>,
 }
 
-/// What runs etcd.
+/// The supervisor that a script uses to start and stop etcd.
 #[derive(Clone, Debug)]
 pub(in crate::machines) enum Runner {
     /// No unit: etcd is a plain process, or something unknown starts it.
@@ -59,18 +60,18 @@ pub(in crate::machines) enum Runner {
     Container(Box<Container>, ContainerMaker),
 }
 
-/// What makes a member's container.
+/// The tool that creates a member's container.
 #[derive(Clone, Debug)]
 pub(in crate::machines) enum ContainerMaker {
     Unit(String),
     Quadlet(String),
     Compose(Compose),
-    /// There is only the container that exists.
+    /// Nothing recreates the container, so only the existing one can be started.
     Nothing,
 }
 
 impl Runner {
-    /// A supervisor that does not own the member's data is used only to start it.
+    /// Chooses the runner for a probed supervisor. One that does not own the member's data is used only for a start.
     pub(super) fn of(supervisor: &Supervisor, starts: bool) -> Self {
         let inside =
             |container: &Container, maker| Self::Container(container.clone().into(), maker);
@@ -96,7 +97,7 @@ impl Runner {
 /// The place that data is moved from.
 #[derive(Clone, Debug, Default)]
 pub(in crate::machines) struct MoveSource {
-    /// `None`: the same host.
+    /// The source host, or `None` if the data moves within one host.
     pub host: Option<String>,
     pub data_dir: Option<String>,
     pub wal_dir: Option<String>,
@@ -106,15 +107,15 @@ pub(in crate::machines) struct MoveSource {
 #[derive(Clone)]
 pub(in crate::machines) struct FileWrite {
     pub path: String,
-    /// `None`: there was no such file.
+    /// The content when the file was read, or `None` if it did not exist.
     pub before: Option<Vec<u8>>,
     pub after: Vec<u8>,
-    /// The mode and the owner, if the file is new.
+    /// The file mode. Like `owner`, it applies only if the file is new.
     pub mode: &'static str,
     pub owner: String,
 }
 
-/// A host's file of originals, before and after the settings are written.
+/// The content of a host's file of original settings, before and after new settings are written.
 #[derive(Clone, Debug)]
 pub(in crate::machines) struct OriginalsWrite {
     pub name: String,
@@ -123,12 +124,13 @@ pub(in crate::machines) struct OriginalsWrite {
 }
 
 impl Host {
-    /// A host as far as the topology file describes it. The script finds the rest itself.
+    /// Builds a script's inputs from the topology file alone. The script finds the rest itself.
     pub(in crate::machines) fn from_topology(job: &Job, topology: &Topology) -> Self {
         let (place, defaults) = (job.place(), &topology.host);
         let unit = job.entry.as_ref().and_then(|entry| entry.host.unit.as_ref());
         let mut settings = job.settings();
         settings.retain(|name, _| job.is_new() || !FIRST_START.contains(&name.as_str()));
+
         let mut host = Self {
             runner: unit.or(defaults.unit.as_ref()).cloned().map(Runner::Unit),
             data_dir: place.data_dir.clone(),
@@ -137,6 +139,7 @@ impl Host {
             may_write_settings: defaults.settings == SettingsPolicy::Write,
             ..Self::default()
         };
+
         if let Op::MoveData { from, to } = job.op() {
             host.move_source = Some(MoveSource {
                 host: (from.host != to.host).then(|| from.host.clone()),
@@ -147,7 +150,7 @@ impl Host {
         host
     }
 
-    /// A host as a probe has just found it.
+    /// Builds a script's inputs from the facts of a fresh probe.
     pub(in crate::machines) fn probed(job: &Job, facts: &HostFacts) -> Self {
         let unit = facts.supervisor.plain_unit();
         Self {

@@ -9,7 +9,7 @@ use crate::plan::job::Job;
 const STOP: &str = "Stop etcd, and disable it at boot.";
 const KEEP_DOWN: &str = "Make sure that etcd is stopped, and cannot start again.";
 
-/// The tasks on the job's host, in their order.
+/// Lists what a job's script does on its host, in order.
 pub(super) fn outline(job: &Job, host: &Host) -> Vec<Text> {
     let name = job.name();
     let data = match &job.place().data_dir {
@@ -17,6 +17,7 @@ pub(super) fn outline(job: &Job, host: &Host) -> Vec<Text> {
         None => "the data directory".to_owned(),
     };
     let is_own = format!("Check that {data} belongs to `{name}`.");
+
     let lines = match job.op() {
         Op::Start { .. } if job.is_new() => {
             start(host, format!("Check that {data} is empty."), "Enable and start etcd.")
@@ -51,9 +52,10 @@ pub(super) fn outline(job: &Job, host: &Host) -> Vec<Text> {
             is_own,
             "Run etcd once on the loopback address, with `--force-new-cluster`.".to_owned(),
         ],
-        // No job holds a step of etcd's API.
+        // Steps that use etcd's API have no script, and a reboot has its own outline.
         _ => Vec::new(),
     };
+
     lines.into_iter().map(Text::from).collect()
 }
 
@@ -72,6 +74,7 @@ fn start(host: &Host, check: String, start: &str) -> Vec<String> {
     } else {
         "Check that etcd has these settings:"
     };
+
     let mut lines = vec![check, settings.to_owned()];
     lines.extend(host.settings.iter().map(|(name, value)| format!("  `{name}={value}`")));
     lines.push(start.to_owned());

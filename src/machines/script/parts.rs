@@ -65,6 +65,7 @@ pub(super) enum Part {
     FindDataDirAndUnit,
 }
 
+/// The parts that make up the probe's shell functions.
 pub(super) const PROBE: [Part; 16] = [
     Part::Engine,
     Part::StopPod,
@@ -113,6 +114,7 @@ impl Recipe {
         {
             recipe.main = concat!(file!("move_data/check_before_stop"), file!("stop/main"));
         }
+
         recipe.with_parts_by_hand(role, host)
     }
 
@@ -147,6 +149,7 @@ impl Recipe {
             }
             SupervisorUse::OnlyData => {}
         }
+
         recipe
     }
 
@@ -187,7 +190,7 @@ impl Recipe {
             .with_parts_by_hand(SupervisorUse::OnlyData, host)
     }
 
-    /// Has the functions of the copy, and those of a stop, with which the old host keeps the member down.
+    /// The recipe for a data transfer. It includes the stop functions, with which the old host keeps the member down.
     pub(super) fn of_transfer(job: &Job, host: &Host, main: &'static str) -> Self {
         let stop = job.stop_at(job.place());
         let mut parts = Self::over_ssh(&stop, host).parts;
@@ -210,6 +213,8 @@ impl Recipe {
         Self { verb: "inspect", main, parts }
     }
 
+    /// Picks the main part for a job, and tells how the job uses the supervisor. `start` is the main part for a start
+    /// or restart.
     fn for_job(job: &Job, start: &'static str) -> (Self, SupervisorUse) {
         let (verb, main, role) = match job.op() {
             Op::Start { .. } => ("start", start, SupervisorUse::Starts),
@@ -234,7 +239,7 @@ impl Recipe {
             Op::Restore { .. } => {
                 ("restore the data of", file!("recover/restore"), SupervisorUse::OnlyData)
             }
-            // No job holds a step of etcd's API, and a reboot has scripts of its own.
+            // Steps that use etcd's API have no script, and a reboot has scripts of its own.
             Op::Reboot { .. }
             | Op::AddLearner { .. }
             | Op::Promote
@@ -248,9 +253,11 @@ impl Recipe {
             | Op::EnableDowngrade { .. }
             | Op::CancelDowngrade => ("work on", "exit 1", SupervisorUse::OnlyData),
         };
+
         (Self { verb, main, parts: vec![Part::MemberData, Part::LockHost] }, role)
     }
 
+    /// Adds the parts that a script needs on a host that was not probed.
     fn with_parts_by_hand(mut self, role: SupervisorUse, host: &Host) -> Self {
         self.parts.extend::<&[Part]>(match role {
             SupervisorUse::Starts => &[
@@ -272,6 +279,7 @@ impl Recipe {
             }
             SupervisorUse::OnlyData => &[],
         });
+
         let finds =
             host.data_dir.is_none() || (host.runner.is_none() && role != SupervisorUse::OnlyData);
         if finds || role != SupervisorUse::OnlyData {

@@ -9,8 +9,10 @@ use crate::base::finding::Finding;
 use crate::machines::script::Script;
 use crate::machines::subprocess::{self, OnLine, Pipe};
 
-/// The limit for work that grows with the data: there is none. ssh notices a host that is gone, the waits inside a script
-/// have their own limits, and `--timeout` or a second Ctrl-C ends the wait for a disk that hangs.
+/// No timeout, for work that grows with the data.
+///
+/// ssh notices a host that is gone, the waits inside a script have their own limits, and `--timeout` or a second Ctrl-C
+/// ends the wait for a disk that hangs.
 pub(in crate::machines) const UNLIMITED: Duration = Duration::MAX;
 
 impl Script {
@@ -25,12 +27,14 @@ impl Script {
             Pipe::Out => on_line(line),
             Pipe::Err => stderr.push(line),
         };
+
         // The script is passed on standard input, which keeps it out of the process list.
         let ended = subprocess::run(&mut Command::new("sh"), &self.text, limit, on_line).await;
         let status = ended.map_err(|error| self.failure().detail(error))?;
         if status.is_some_and(|status| status.success()) {
             return Ok(());
         }
+
         stderr.extend(
             status.is_none().then(|| format!("timed out after {}", TimeSpan::rounded(limit))),
         );
@@ -42,7 +46,8 @@ impl Script {
     }
 }
 
-/// Adds the stderr of a script to a finding. `fail` in `common/member_data.sh` prints the lines with `help: `.
+/// Adds a script's stderr to a finding. Lines that start with `help: ` become hints; `fail` in `common/member_data.sh`
+/// prints those.
 pub(in crate::machines) fn with_stderr(finding: Finding, stderr: &[String]) -> Finding {
     stderr.iter().fold(finding, |finding, line| match line.strip_prefix("help: ") {
         Some(help) => finding.help(help),

@@ -1,4 +1,4 @@
-//! The values that a script is given.
+//! The shell variables that are set at the top of a script.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -21,6 +21,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
     let settings = host.settings.iter().map(|(name, value)| format!("{name}={value}"));
     let version = if let Op::Restart { version, .. } = job.op() { version } else { None };
     let starter = host.other_starter.as_ref();
+
     let mut all = vec![
         ("MEMBER", job.subject()),
         // A dash never matches the hex dump of a log.
@@ -46,6 +47,7 @@ pub(super) fn all(job: &Job, host: &Host) -> Variables {
         ("STARTER", starter.map(Starter::name).unwrap_or_default()),
         ("REMEDY", starter.map(|starter| starter.how_to_disable().render()).unwrap_or_default()),
     ];
+
     all.extend(host.is_guess.then(|| ("is_guess", yes_or_no(true))));
     all.extend(of_runner(host.runner.as_ref()));
     all.extend(of_originals(host.originals.as_ref()));
@@ -65,7 +67,7 @@ pub(super) fn each_file(files: &[FileWrite]) -> String {
     format!("\neach_file() {{\n{}  true\n}}\n", calls.collect::<String>())
 }
 
-/// The variables that say what runs etcd.
+/// Returns the shell variables that describe etcd's supervisor.
 pub(super) fn of_runner(runner: Option<&Runner>) -> Variables {
     let of = |kind: &str, unit: &str| {
         vec![
@@ -74,6 +76,7 @@ pub(super) fn of_runner(runner: Option<&Runner>) -> Variables {
             ("CONTAINERS", String::new()),
         ]
     };
+
     match runner {
         None => of("unit", ""),
         Some(Runner::Process) => of("unit", "none"),
@@ -97,6 +100,7 @@ fn of_container(container: &Container, maker: &ContainerMaker) -> Variables {
         ContainerMaker::Nothing => ("none", None),
     };
     let options = compose.map(|compose| compose.project.options()).unwrap_or_default();
+
     vec![
         ("SUPERVISOR", "container".to_owned()),
         ("UNIT", unit.to_owned()),

@@ -1,4 +1,4 @@
-//! Works on Kubernetes' API server over ssh.
+//! Queries, stops and starts the Kubernetes API server over ssh.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::evidence::hosts::ApiServer;
 use crate::machines::script::for_api_server;
 use crate::machines::{HostDriver, Machines};
 
-/// Longer than any wait in the script.
+/// The script's timeout, which is longer than any wait inside it.
 const LIMIT: Duration = Duration::from_secs(60);
 
 impl Machines {
@@ -20,6 +20,7 @@ impl Machines {
     ) -> Result<String, Finding> {
         let failed = Finding::error("E0573", format!("cannot {verb} the API server on `{host}`"));
         let HostDriver::Ssh(ssh) = &self.driver else { return Err(failed) };
+
         ssh.client.recent.forget();
         let script = for_api_server(verb, server);
         let call = Box::pin(ssh.client.start(

@@ -1,4 +1,4 @@
-//! Makes a client for a cluster that is reached with the help of its hosts: through ssh, or with a key from a host.
+//! Creates an etcd client that connects through ssh tunnels, or uses a client certificate read from a host.
 
 mod discovery;
 
@@ -20,7 +20,7 @@ use crate::topology::{SshAccess, Topology};
 
 pub(crate) use discovery::{Reached, Route};
 
-/// The hosts of one cluster, as the way to its members.
+/// Access to a cluster's members through ssh logins to their hosts.
 #[derive(Debug)]
 pub(crate) struct Gateway {
     login: Arc<Login>,
@@ -29,7 +29,7 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
-    /// A client for the cluster of a topology file in `folder`.
+    /// Creates a client for the cluster of a topology. `folder` is the directory of the topology file.
     pub(crate) async fn connect(
         topology: &Topology,
         folder: &Path,
@@ -45,6 +45,7 @@ impl Gateway {
                 .tunnels
                 .add_host(entry.address(), entry.client_urls.iter().chain(&entry.peer_urls));
         }
+
         if access.credentials && needs_credentials(&settings) {
             let urls = settings.members.iter().chain(&settings.endpoints).cloned().collect();
             return gateway.with_credentials_of_any_host(topology, &urls, &settings).await;
@@ -62,7 +63,7 @@ impl Gateway {
         Cluster::through(self.is_tunnelled.then_some(tunnels), settings, files)
     }
 
-    /// Runs scripts as root on the host of a URL, without a second login.
+    /// Returns a client that runs scripts as root on a URL's host. It reuses the tunnel's login, if there is one.
     async fn root_shell(&self, url: &Url) -> Result<SshClient, Finding> {
         let socket = if self.is_tunnelled {
             Some(self.tunnels.master_for(url).await?.socket.clone())
@@ -72,7 +73,8 @@ impl Gateway {
         Ok(SshClient::new(self.login.through(socket)))
     }
 
-    /// Takes the hosts in the order of these client URLs. Those without a member come last: their files are not proven to work.
+    /// Creates a client with the credentials of the first host that has working ones, in the order of `urls`. Hosts
+    /// without a member come last, because their files are not known to work.
     async fn with_credentials_of_any_host(
         &self,
         topology: &Topology,
@@ -81,6 +83,7 @@ impl Gateway {
     ) -> Result<Cluster, Finding> {
         let all: Urls = urls.iter().filter(|url| !url.is_socket()).cloned().collect();
         all.iter().filter(|_| self.is_tunnelled).for_each(|url| self.tunnels.begin_login(url));
+
         let (mut tried, mut spare, mut failures) = (BTreeSet::new(), Vec::new(), Vec::new());
         for url in all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))) {
             let host = self.tunnels.host_of(url);
@@ -97,6 +100,7 @@ impl Gateway {
                 Err(why) => failures.push(why),
             }
         }
+
         for (root, host) in &spare {
             let entries = topology.members.iter().filter(|entry| entry.address() == host);
             let installed =
@@ -111,6 +115,7 @@ impl Gateway {
                 }
             }
         }
+
         if self.is_tunnelled && !self.tunnels.reaches_any_host() {
             return Err(no_tunnel(failures).into_error());
         }
@@ -120,7 +125,8 @@ impl Gateway {
         ))
     }
 
-    /// Tries the certificates of one member, the best first. A key is fetched only when its turn has come.
+    /// Creates a client with the first of a member's certificates that etcd accepts, trying the best first. A private
+    /// key is fetched only when its certificate is tried.
     async fn with_credentials(
         &self,
         root: &SshClient,
@@ -129,6 +135,7 @@ impl Gateway {
         settings: &Settings,
     ) -> Result<Cluster, Finding> {
         self.login.require_checked_key(host).await?;
+
         let (probe, mut settings, mut files) =
             (CredentialProbe::new(root, host), settings.clone(), PemFiles::default());
         let found = probe.certificates(etcd).await?;
@@ -136,15 +143,18 @@ impl Gateway {
         if let Some(authority) = found.authority().filter(|_| settings.ca_file.is_none()) {
             settings.ca_file = Some(files.add(name(&authority.path), authority.text.as_bytes()));
         }
+
         if found.server().is_some() && !found.asks_for_certificate() {
             return self.client(settings, files);
         }
+
         let mut rejections = Vec::new();
         for (certificate, key) in found.for_clients(seconds(&now()).unwrap_or_default()) {
             let mut files = files.clone();
             settings.cert_file =
                 Some(files.add(name(&certificate.path), certificate.text.as_bytes()));
             settings.key_file = Some(files.add(name(key), &probe.private_key(key).await?));
+
             let attempt = async {
                 let cluster = self.client(settings.clone(), files)?;
                 cluster.check_certificate(&etcd.client_urls()).await.map(|()| cluster)
@@ -158,6 +168,7 @@ impl Gateway {
                 }
             }
         }
+
         Err(Finding::error(
             code::NO_CERTIFICATE,
             format!("`{host}` has no client certificate that etcd accepts"),
@@ -166,17 +177,18 @@ impl Gateway {
     }
 }
 
-/// A certificate that the operator has named overrides that of a host.
+/// Whether credentials must be read from a host: a URL uses HTTPS, and the operator has named no certificate or key.
 pub(crate) fn needs_credentials(settings: &Settings) -> bool {
     let mut urls = settings.endpoints.iter().chain(&settings.members);
     settings.cert_file.is_none() && settings.key_file.is_none() && urls.any(Url::is_https)
 }
 
+/// Turns a finding into an error with the hint to use a local certificate.
 fn with_way_out(why: Finding) -> Finding {
     why.into_error().help("to use a certificate on this machine: `--cacert`, `--cert` and `--key`")
 }
 
-/// The member of a host that has one of these client URLs.
+/// Finds the member on a host that has one of these client URLs, preferring a running one.
 async fn member_at(
     probe: &CredentialProbe<'_>,
     urls: &Urls,

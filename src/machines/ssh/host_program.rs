@@ -17,11 +17,11 @@ const VERSION: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 /// The program to upload, and the notices about its uploads.
 #[derive(Debug, Default)]
 pub(super) struct Uploads {
-    /// The binary to upload. `None`: only an installed etcdplan is used.
+    /// The binary to upload. If `None`, only an installed etcdplan is used.
     pub program: Option<PathBuf>,
     /// The size and digest of `program`, computed on first use.
     source: OnceLock<io::Result<Upload>>,
-    /// What the operator has not been told yet.
+    /// Notices of uploads that have not been shown to the operator yet.
     notices: Mutex<Vec<Text>>,
 }
 
@@ -36,12 +36,14 @@ impl Uploads {
         if let Some(program) = probed.uploaded().await? {
             return Ok(program);
         }
+
         let installed = probed.installed().await?;
         let Some(path) = &self.program else {
             let missing = Finding::error("E0511", format!("cannot inspect the data on `{host}`"))
                 .detail("etcdplan is not installed there");
             return installed.map(|installed| installed.path).ok_or(missing);
         };
+
         let upload = self.source.get_or_init(|| Upload::open(path)).as_ref().map_err(|error| {
             Finding::error("E0130", format!("cannot read `{}`: {error}", path.display()))
         })?;
@@ -49,9 +51,11 @@ impl Uploads {
         {
             return Ok(same.path.clone());
         }
+
         let folder = private_folder(ssh, &host, upload.size).await?;
         let program = format!("{folder}/etcdplan");
         upload.send(ssh, &host, &program, "700").await?;
+
         let does_not_run = |output: &str| {
             Finding::error("E0488", format!("`{}` does not run on `{host}`", path.display()))
                 .details(output.lines().take(3))
@@ -64,6 +68,7 @@ impl Uploads {
             }
             Ok(output) | Err(output) => output,
         };
+
         probed.run(&["rm", "-f", &program]).await?.map_err(|_| does_not_run(&output))?;
         installed
             .filter(|installed| installed.version == VERSION)

@@ -13,7 +13,7 @@ use crate::machines::ssh::probe::Probed;
 use crate::plan::job::Job;
 
 impl SshDriver {
-    /// Inspects the data directory of a job's member, and adds to `states` what else the host shows.
+    /// Inspects the data directory of a job's member, and adds the other facts about its host to `states`.
     pub(in crate::machines) async fn inspect(
         &self,
         job: &Job,
@@ -23,6 +23,7 @@ impl SshDriver {
         let mut probed =
             self.probe(job).await.inspect_err(|_| states.unreachable.extend([name()]))?;
         probed.add_crashes().await?;
+
         states.crashing.extend(probed.facts.may_crash_again().then(name));
         states.supervised.extend(probed.is_supervised().then(name));
         states.settings.extend(probed.facts.host_settings().map(|settings| (name(), settings)));
@@ -30,9 +31,11 @@ impl SshDriver {
         if probed.facts.awaits_kubeadm && probed.has_only_a_kubelet() {
             states.awaiting_kubeadm.insert(name());
         }
+
         let Some(found) = self.read_data(job, &probed).await? else {
             return Ok(Inspected::Empty);
         };
+
         if probed.facts.data.owner == Some(DEFAULT_IDS) {
             states.rename_hints.insert(name(), rename_hints(probed.host(), &probed.facts));
         }
@@ -43,6 +46,7 @@ impl SshDriver {
         }
         let quota = probed.facts.settings().and_then(|values| quota_setting(values.get(QUOTA)));
         states.quotas.extend(quota.map(|quota| (name(), quota)));
+
         let (disk, own) = (&found.disk, job.entry.as_ref().map(|entry| &entry.peer_urls));
         let listed = disk.current_list().iter().find(|member| member.id == disk.member);
         // Test the connections to the old peers only if the member has a new address in the file. Otherwise they
@@ -52,6 +56,7 @@ impl SshDriver {
             let urls: Vec<_> = peers.flat_map(|member| &member.peer_urls).collect();
             states.cut_off.extend(probed.reaches_none(&urls).await?.then(name));
         }
+
         Ok(Inspected::Found(found.into()))
     }
 
@@ -74,6 +79,7 @@ impl SshDriver {
             }
             return Ok(None);
         }
+
         let program = self.uploads.program(&self.client, probed).await?;
         let wal = data.wal_dir.iter().flat_map(|wal| ["--wal-dir", wal.as_str()]);
         let arguments: Vec<_> = [&*program, "inspect", &data.path].into_iter().chain(wal).collect();

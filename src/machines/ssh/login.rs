@@ -33,7 +33,8 @@ pub(super) use master::{Master, NotForwarded};
 /// How long a host may take from accepting the connection to running the shell.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The same through a master. That takes the request even if its host is off, and no timeout of ssh applies.
+/// The login timeout through an ssh master connection. A master accepts the request even if its host is off, and none
+/// of ssh's timeouts applies.
 const MASTER_TIMEOUT: Duration = Duration::from_secs(15);
 
 const CHECK_THE_KEY: &str = "set `StrictHostKeyChecking` to `accept-new` or `yes` for this host, with a `UserKnownHostsFile` that keeps its key";
@@ -46,9 +47,9 @@ static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 pub(super) struct Login {
     user: Option<String>,
     config_file: Option<PathBuf>,
-    /// The socket of a master that this command has opened.
+    /// The socket of an ssh master connection that this command uses.
     socket: Option<PathBuf>,
-    /// The alias of one host of the cluster. Hosts that the configuration does not know are reached like it.
+    /// The ssh alias of one host of the cluster. Its jump host is also used for hosts that have no ssh configuration.
     pub sibling: Option<String>,
     pub terminal: Option<Arc<dyn Terminal>>,
 }
@@ -63,7 +64,7 @@ struct Destination {
     /// The arguments for a person who tries the same login.
     shown: Vec<String>,
     config: HostConfig,
-    /// Has a link to the configuration file, if that needs one.
+    /// The temporary directory that holds a symlink to the configuration file, if its path needs one.
     _folder: Option<TempDir>,
 }
 
@@ -75,22 +76,24 @@ pub(super) struct BegunLogin {
 }
 
 impl Login {
-    /// `folder` is the folder of the topology file.
+    /// Creates a login from the file's ssh settings. `folder` is the directory of the topology file.
     pub(super) fn new(settings: Ssh, folder: &Path) -> Self {
         let config_file = settings.config_file.map(|file| folder.join(file));
         Self { user: settings.user, config_file, socket: None, sibling: None, terminal: None }
     }
 
-    /// The same login, for the one host that the master at this socket leads to.
+    /// Returns a copy that logs in through the ssh master at `socket`, and so reaches only that master's host.
     pub(super) fn through(&self, socket: Option<PathBuf>) -> Self {
         Self { socket, ..self.clone() }
     }
 
-    /// Starts ssh without waiting for it. A jump host may be busy with the tunnels' logins, and drops too many at once.
+    /// Starts ssh without waiting for the login. Skips a host behind a jump host, which may be busy with the tunnels'
+    /// logins, and drops connections if too many arrive at once.
     pub(super) async fn begin(&self, host: &str) -> Option<BegunLogin> {
         self.destination(host).await.ok().filter(|to| to.config.jump_host().is_none())?.begin().ok()
     }
 
+    /// Opens a root shell on a host, continuing `begun` if given. Logs in again with a password if sudo needs one.
     pub(super) async fn open(
         &self,
         host: &str,
@@ -100,11 +103,13 @@ impl Login {
             Some(begun) => begun,
             None => self.destination(host).await?.begin()?,
         };
+
         let shell = match shell.greeting(to.limit()).await {
             Ok(Greeting::Ready) => shell,
             Err(broken) if !needs_password(&broken) => return Err(to.explain(broken)),
             Ok(Greeting::AsksForPassword) | Err(_) => self.open_with_password(&to).await?,
         };
+
         self.warn_of_unchecked_key(&to);
         Ok(shell)
     }
@@ -117,6 +122,7 @@ impl Login {
                 ))
                 .help(CHECK_THE_KEY));
         }
+
         let mut state = PASSWORD.lock().await;
         let password = state.get(&to.host, self.terminal.as_ref()).await;
         // PAM may accept a key of the agent instead.
@@ -124,6 +130,7 @@ impl Login {
         if let (Err(why), false) = (&password, may_need_none) {
             return Err(why.clone());
         }
+
         // The prompt is put together on the host, so that a login script which prints its command does not ask.
         let (first, rest) = PROMPT.split_at(1);
         let mut shell = to.spawn(&format!(r#"-S -p "{first}""{rest}""#))?;
@@ -131,13 +138,15 @@ impl Login {
         if greeting == Greeting::Ready {
             return Ok(shell);
         }
+
         let password = password.inspect_err(|_| *state = SudoPassword::Needed)?;
-        // No other host gets it until this one has accepted it, even if the wait is cut short.
+        // No other host gets the password until this one has accepted it, even if the wait is cut short.
         let before = mem::replace(&mut *state, SudoPassword::Unconfirmed(to.host.clone()));
         let answer = match shell.write(password.line().as_bytes(), LOGIN_TIMEOUT).await {
             Ok(()) => shell.greeting(LOGIN_TIMEOUT).await,
             Err(broken) => Err(broken),
         };
+
         match answer {
             Ok(Greeting::Ready) => {
                 *state = before;
@@ -150,7 +159,7 @@ impl Login {
                 | Broken::Asks
                 | Broken::Ended { status: SSH_FAILED, .. }),
             ) => Err(to.explain(broken)),
-            // sudo has failed for another reason, which must not close the other hosts too.
+            // sudo failed for another reason, so the other hosts may still get the password.
             Err(broken @ Broken::Ended { .. }) => {
                 *state = before;
                 Err(to.explain(broken))
@@ -158,7 +167,8 @@ impl Login {
         }
     }
 
-    /// The CA comes from the host too, so only its key shows that this is the right cluster.
+    /// Fails unless ssh verifies the host's key. The CA certificate comes from the host too, so only the host key
+    /// proves that this is the right cluster.
     pub(super) async fn require_checked_key(&self, host: &str) -> Result<(), Finding> {
         let Some(setting) = self.destination(host).await?.config.skips_host_key() else {
             return Ok(());
@@ -183,7 +193,7 @@ impl Login {
         }
     }
 
-    /// The way to `host` that the configuration has for `name`, changed by `options`.
+    /// Builds the destination for `host` from the ssh configuration of `name`, overridden by `options`.
     async fn configured(
         &self,
         host: &str,
@@ -197,8 +207,10 @@ impl Login {
             let named = named.filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
             named.flatten().chain(options.iter().cloned()).collect()
         };
+
         let shown = with(self.config_file.as_ref(), None);
         let config = HostConfig::read(&shown, name).await;
+
         // For `ProxyJump`, ssh puts the path into a shell command without quotes.
         let unsafe_path = self
             .config_file
@@ -207,6 +219,7 @@ impl Login {
         let link = unsafe_path.map(plain_link).transpose();
         let (folder, link) =
             link.map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?.unzip();
+
         let arguments = with(link.as_ref().or(self.config_file.as_ref()), self.socket.as_ref());
         Ok(Destination {
             host: host.to_owned(),
@@ -220,13 +233,16 @@ impl Login {
 }
 
 impl Destination {
-    /// sudo may ask only once there is a password: PAM counts an unanswered question as a wrong answer.
+    /// Starts the login with `sudo -n`. sudo must not prompt before a password is known, because PAM counts an
+    /// unanswered prompt as a wrong password.
     fn begin(self) -> Result<BegunLogin, Finding> {
         Ok(BegunLogin { shell: self.spawn("-n")?, to: self })
     }
 
-    /// The login shell may be csh or fish, so the command is one short line, and all of it is in single quotes. root
-    /// may be unable to enter the user's home.
+    /// Starts ssh with a command that opens a root shell.
+    ///
+    /// The login shell may be csh or fish, so the command is one short line, all in single quotes. It changes to `/`,
+    /// because root may be unable to enter the user's home.
     fn spawn(&self, sudo_options: &str) -> Result<Shell, Finding> {
         let as_root = format!(
             r#"cd /; export LC_ALL=C; [ "$(id -u)" = 0 ] && exec sh -c "$0"; exec sudo {sudo_options} sh -c "$0""#
@@ -243,13 +259,14 @@ impl Destination {
             .concat()
     }
 
+    /// The time allowed for connecting and logging in.
     fn limit(&self) -> Duration {
         let login = if self.config.has_master() { MASTER_TIMEOUT } else { LOGIN_TIMEOUT };
         self.config.connect_timeout().saturating_add(login)
     }
 }
 
-/// Whether neither a shell nor ssh gives a meaning to any character of a path.
+/// Whether a path has no character that is special to a shell or to ssh.
 fn is_plain(path: &Path) -> bool {
     path.to_string_lossy().chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
 }
@@ -260,7 +277,8 @@ fn plain_link(file: &Path) -> io::Result<(TempDir, PathBuf)> {
     symlink(absolute(file)?, &link).map(|()| (folder, link))
 }
 
-/// A folder that only this user may enter. Its path is plain, and short enough for a socket.
+/// Creates a temporary directory that only this user may enter. Its path needs no quoting, and is short enough for a
+/// socket.
 fn private_folder() -> io::Result<TempDir> {
     let usual = Some(env::temp_dir()).filter(|path| is_plain(path) && path.as_os_str().len() <= 56);
     let mut folder = tempfile::Builder::new();

@@ -1,5 +1,6 @@
-//! Asks a master of ssh for a connection, as `ssh -W` does: see `PROTOCOL.mux` in OpenSSH. Running `ssh -W` would cost a
-//! process for each connection, and would not tell when the far side has accepted it.
+//! Asks an ssh master for a connection, as `ssh -W` does: see `PROTOCOL.mux` in OpenSSH.
+//!
+//! Running `ssh -W` would cost a process for each connection, and would not tell when the far side has accepted it.
 
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
@@ -19,14 +20,14 @@ const HELLO: u32 = 0x0000_0001;
 const NEW_STDIO_FORWARDING: u32 = 0x1000_0008;
 const SESSION_OPENED: u32 = 0x8000_0006;
 
-/// A connection to the socket of a master.
+/// A connection to the control socket of an ssh master.
 #[derive(Debug)]
 pub(super) struct Control(UnixStream);
 
-/// What the far side sends.
+/// The receiving half of a forwarded connection.
 struct Received {
     stream: UnixStream,
-    /// The master ends the forwarding when this is closed, also if etcdplan is killed.
+    /// Keeps the forwarding open. The master ends it when this connection closes, even if etcdplan is killed.
     _control: Control,
 }
 
@@ -45,7 +46,7 @@ impl Control {
         while self.receive().await.is_ok() {}
     }
 
-    /// Has the master's host connect to a port. `None`: it has not; the master logs the reason.
+    /// Asks the master's host to connect to `host:port`. Returns `None` if that fails; the master logs the reason.
     pub(super) async fn forward(
         mut self,
         host: &str,
@@ -55,7 +56,8 @@ impl Control {
         let (host, port) = (with_length(host.as_bytes())?, u32::from(port).to_be_bytes());
         self.send(NEW_STDIO_FORWARDING, &[&request_id[..], &reserved, &host, &port].concat())
             .await?;
-        // The master passes the end of a direction on by closing its descriptor, so each direction needs its own pair.
+
+        // The master signals the end of a direction by closing its descriptor, so each direction needs its own pair.
         let (sent, received) = (self.share_pair().await?, self.share_pair().await?);
         if self.receive().await? != SESSION_OPENED {
             return Ok(None);

@@ -21,10 +21,10 @@ use crate::plan::progress::stale::settings::still_to_write;
 use crate::plan::start_obstacles::{Obstacle, Occasion, Start, obstacles};
 use crate::topology::{DataPolicy, SettingsPolicy};
 
-/// How often the host is probed for the effect of a start, at intervals of one second.
+/// How many times the host is probed for the effect of a start, at intervals of one second.
 const PROBES_AFTER_START: usize = 20;
 
-/// How long the next host may hold up the end of a restart. After that, its connection is closed.
+/// How long the early check of the next host may delay the end of a restart. After that, its connection is closed.
 const NEXT_HOST_GRACE: Duration = Duration::from_secs(2);
 
 impl SshDriver {
@@ -36,6 +36,7 @@ impl SshDriver {
         if matches!(job.op(), Op::MoveData { .. }) {
             return Box::pin(self.move_data(job, &mut |_| {})).await.map(say);
         }
+
         if let Op::Wipe { at } | Op::PutAside { at, .. } = job.op()
             && !job.replaces_cluster()
             && self.gathered.hosts.facts_of(job).is_some_and(HostFacts::keeps_old_data)
@@ -51,10 +52,12 @@ impl SshDriver {
                 .run(&Script::over_ssh(job, &host), &mut |line| say(line.into()))
                 .await;
         }
+
         self.perform_once(job, say).await?;
         if !job.begins_a_cluster() {
             return Ok(());
         }
+
         // The first start used initial-cluster-state=new. Once the WAL exists, write the final settings, so that
         // losing the data cannot bootstrap a second cluster.
         for _ in 0..PROBES_AFTER_START {
@@ -63,32 +66,36 @@ impl SshDriver {
             }
             self.wait_for_change().await;
         }
+
         Err(Finding::not_yet(
             "E0427",
             format!("{} has not written its write-ahead log (WAL) yet", job.member),
         ))
     }
 
+    /// Renames a removed member's leftover data in the directory where a new member starts.
     pub(in crate::machines) async fn put_aside_removed(
         &self,
         start: &Job,
         live: &Observation,
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
-        // Only what the operator was told of before the first step is renamed. The script checks the owner again.
+        // Rename only data that the operator was told about before the first step. The script checks the owner again.
         let found = self.gathered.hosts.facts_of(start);
         let Some(owner) = found.and_then(|found| found.data.owner) else { return Ok(()) };
         let Some(job) = start.put_aside_removed(owner, live) else { return Ok(()) };
+
         let probed = self.probe(start).await?;
         if probed.facts.data.owner != Some(owner) {
             return Ok(());
         }
+
         let host = Host {
             aside_suffix: Some(owner.removed_suffix()),
             ..Host::probed(&job, &probed.facts)
         };
         let say = &mut |line: String| say(line.into());
-        // A host that was off during the removal starts its etcd again and again.
+        // A host that was off during the removal keeps restarting its etcd, so stop that first.
         if probed.is_supervised() {
             self.client.run(&Script::over_ssh(&job.stop_at(job.place()), &host), say).await?;
         }
@@ -103,6 +110,7 @@ impl SshDriver {
         if self.restarts_on_old_host(start) {
             return Ok(());
         }
+
         let probed = self.probe(start).await?;
         if probed.facts.process.is_none() {
             self.client.recent.forget();
@@ -132,7 +140,7 @@ impl SshDriver {
         Some(self.gathered.hosts.facts_of(job)?.data.path.clone())
     }
 
-    /// The output of a script that only reads, if a unit runs the job's etcd without a container.
+    /// Returns the output of a read-only script, but only if a systemd unit runs the job's etcd without a container.
     pub(in crate::machines) async fn ask_beside_unit(
         &self,
         job: &Job,
@@ -142,7 +150,7 @@ impl SshDriver {
         self.read_output(script).await
     }
 
-    /// The output of a script that only reads. `None`: it failed.
+    /// Runs a read-only script and returns its output, or `None` if it failed.
     pub(in crate::machines) async fn read_output(&self, script: &Script) -> Option<String> {
         let mut output = String::new();
         self.client.run_read_only(script, &mut |line| output.extend([&line, "\n"])).await.ok()?;
@@ -152,10 +160,11 @@ impl SshDriver {
     async fn perform_once(&self, job: &Job, say: &mut Say<'_>) -> Result<(), Finding> {
         let mut probed = self.probe(job).await?;
         let mut host = self.provide_restore_tools(job, &probed, say).await?;
+
         let gets_settings = job.starts() && !self.restarts_on_old_host(job);
         if gets_settings {
             let changes = self.check_start(job, &mut probed).await?;
-            // The check has learnt more about a container.
+            // Rebuild the inputs, because the check may have added facts about a container.
             host = Host::probed(job, &probed.facts);
             if let Some(originals) = self.originals.get(&job.member) {
                 host.originals = probed.originals_around(job, originals, &changes);
@@ -169,9 +178,11 @@ impl SshDriver {
                 .detail(format!("`{}`: {}", why.file, why.why))
             })?;
         }
+
         let old_pid = probed.facts.process.as_ref().map(|process| process.pid);
         let (script, say) = (Script::over_ssh(job, &host), &mut |line: String| say(line.into()));
         self.while_checking_next_host(job, self.client.run(&script, say)).await?;
+
         if gets_settings && verify_start::is_needed(job) {
             let is_replaced = job.op().restarts() || !host.files.is_empty();
             self.verify_settings(job, old_pid.filter(|_| is_replaced)).await?;
@@ -179,7 +190,8 @@ impl SshDriver {
         Ok(())
     }
 
-    /// The next restart judges these answers itself, and asks again unless they are still recent.
+    /// Awaits `script`, and meanwhile probes the host of the next rolling restart to fill the cache. That restart
+    /// evaluates the answers itself, and asks again if they have expired.
     async fn while_checking_next_host<T>(&self, job: &Job, script: impl Future<Output = T>) -> T {
         let machine = |job| self.gathered.hosts.facts_of(job).map(|facts| &facts.machine);
         let next = self.rolling_restarts.iter().skip_while(|it| it.member != job.member).nth(1);
@@ -187,8 +199,9 @@ impl SshDriver {
         else {
             return script.await;
         };
+
         let check = async { self.check_start(next, &mut self.probe(next).await?).await };
-        // The script is polled first, because its start discards all answers.
+        // The script is polled first, because starting it clears the cache.
         match select(Box::pin(script), Box::pin(check)).await {
             Either::Right((_, script)) => script.await,
             Either::Left((done, check)) => {
@@ -224,11 +237,13 @@ impl SshDriver {
         let wanted = approved
             .map_or_else(|| StartSettings::new(job, &probed.facts, None), StartSettings::planned);
         probed.add_readiness(&wanted).await?;
+
         let facts = &probed.facts;
         let mut changes = match approved {
             Some(approved) => still_to_write(job, facts, approved)?,
             None => wanted.changes(facts),
         };
+
         let values = &wanted.effective(facts);
         let start = Start {
             occasion: Occasion::AsPlanned,
@@ -241,10 +256,12 @@ impl SshDriver {
             peers: &[],
             awaits_install: false,
         };
+
         // The warnings were shown before the first step.
         if let Some(obstacle) = obstacles(&start).into_iter().find(Obstacle::is_certain) {
             return Err(obstacle.finding.into_error());
         }
+
         if let Some(stored) = &facts.stored
             && job.begins_a_cluster()
             && facts.data.state != DataState::Whole
@@ -261,11 +278,12 @@ impl SshDriver {
                 place,
             });
         }
+
         changes.retain(|_| may_write);
         Ok(changes)
     }
 
-    /// Waits for the old process to go, and fails if the host then shows other settings than the topology file.
+    /// Waits for the old process to exit, and fails if the host's settings then differ from the topology file.
     async fn verify_settings(&self, job: &Job, old_pid: Option<u32>) -> Result<(), Finding> {
         let is_old = |facts: &HostFacts| {
             old_pid.is_some() && facts.process.as_ref().map(|process| process.pid) == old_pid
@@ -278,7 +296,8 @@ impl SshDriver {
             self.wait_for_change().await;
             facts = self.probe(job).await?.facts;
         }
-        // `check_started` gives the warning.
+
+        // Ignore a warning here: `check_started` reports it.
         let failure = verify_start::compare(job, facts).err();
         failure.filter(|why| why.severity > Severity::Warning).map_or(Ok(()), Err)
     }

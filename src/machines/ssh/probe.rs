@@ -75,20 +75,21 @@ pub(super) struct Gathered {
     pub templates: BTreeMap<Name, Template>,
 }
 
-/// How much a probe of all hosts reads.
+/// How thorough a probe of all hosts is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Depth {
-    /// It does not wait for the host of a dead member that only leaves.
+    /// For planning: does not wait for the host of a dead member that the plan only removes.
     Plan,
+    /// For an apply: waits for every host.
     Run,
-    /// Also how the last start of each member went, and its recent crashes.
+    /// For a diagnosis: also reads how each member's last start went, and its recent crashes.
     LastStarts,
 }
 
-/// How much longer than the other hosts one may take, if no step needs it.
+/// How long to wait for a host that no step needs, after all needed hosts have answered.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// One member's host, as it is now.
+/// The result of probing one member's host, which can be asked further questions.
 pub(super) struct Probed<'a> {
     pub facts: HostFacts,
     target: Target,
@@ -107,7 +108,7 @@ pub(super) async fn gather(
     Gathered { hosts: Sites(reports.into_iter().map(|report| report.site).collect()), templates }
 }
 
-/// The same with the last start of each member.
+/// Probes all hosts like `gather`, and also reads how each member's last start went.
 pub(super) async fn examine(
     ssh: &SshClient,
     topology: &Topology,
@@ -130,6 +131,7 @@ async fn probe_all(
         depth == Depth::Plan && targets.iter().all(|target| target.only_leaves(topology, live))
     })
     .await;
+
     let reads_last_starts = depth == Depth::LastStarts;
     let mut first_round = FirstRound {
         topology,
@@ -143,6 +145,7 @@ async fn probe_all(
             first_round.add(inventory, targets);
         }
     }
+
     let serves =
         |it: &LiveMember| it.health == Health::Healthy && !it.answers_as_copy(&live.members);
     let rounds = targets.values().zip(inventories).map(async |(targets, mut inventory)| {
@@ -158,6 +161,7 @@ async fn probe_all(
                     let relocation = first_round.relocation(inventory, displaced, &mut templates);
                     facts.relocation = Some(Box::pin(relocation).await?.into());
                 }
+
                 if reads_last_starts {
                     let own = inventory.find_member(target, None).installation;
                     let concern = match &target.member {
@@ -179,6 +183,7 @@ async fn probe_all(
         }
         (reports, templates)
     });
+
     let (reports, templates): (Vec<_>, Vec<_>) = join_all(rounds).await.into_iter().unzip();
     let mut reports = reports.concat();
     let mut sites: Vec<_> = reports.iter_mut().map(|report| &mut report.site).collect();
@@ -197,12 +202,14 @@ impl<'a> Probed<'a> {
         if let Some(template) = template {
             inventory.add_template(template.clone()).await?;
         }
+
         let found = inventory.find_member(&target, None).unambiguous(&target.host)?;
         inventory.read_directories([found.directories.clone()]).await?;
         Ok(Self { facts: inventory.facts(&target, &found), target, found, inventory })
     }
 
-    /// Adds the readiness of this host for a start with these settings. Peers are not contacted.
+    /// Checks whether this host is ready for a start with these settings, and adds that to the facts. Contacts no
+    /// peers.
     pub(super) async fn add_readiness(&mut self, wanted: &StartSettings) -> Result<(), Finding> {
         let own = self.found.installation.as_ref();
         self.inventory
@@ -216,7 +223,7 @@ impl<'a> Probed<'a> {
         Ok(())
     }
 
-    /// The host with the settings that it has now, and the member's last start. It tries to connect to the `peers`.
+    /// Reports on the host with its current settings, on the member's last start, and on whether it can reach `peers`.
     pub(super) async fn report(mut self, peers: &BTreeSet<&str>) -> Result<HostReport, Finding> {
         let (own, as_it_is) = (self.found.installation.as_ref(), &StartSettings::planned(&[]));
         self.inventory.add_readiness(&self.target, &mut self.facts, own, as_it_is, peers).await?;
@@ -232,7 +239,8 @@ impl<'a> Probed<'a> {
     }
 }
 
-/// Reads all hosts side by side. A host that is off would take as long as ssh's timeout, and delay its own replacement.
+/// Takes the inventory of all hosts in parallel. An optional host gets only `GRACE` longer than the others: if it is
+/// off, waiting for ssh's timeout would delay its own replacement.
 async fn read_all<'a>(
     ssh: &'a SshClient,
     targets: &BTreeMap<String, Vec<Target>>,
@@ -245,6 +253,7 @@ async fn read_all<'a>(
             needed.send_modify(|left| *left -= 1);
             return inventory;
         }
+
         let patience = async {
             drop(needed.subscribe().wait_for(|left| *left == 0).await);
             sleep(GRACE).await;
@@ -257,7 +266,7 @@ async fn read_all<'a>(
     join_all(reads).await
 }
 
-/// Takes the inventory of a host, with every directory that may be a target's.
+/// Takes the inventory of a host, and reads every directory that may hold a target's data.
 async fn read<'a>(
     ssh: &'a SshClient,
     host: &str,
@@ -270,6 +279,7 @@ async fn read<'a>(
         .filter(|name| !name.contains(['/', ' ']));
     let session = Session { ssh, host: host.to_owned() };
     let mut inventory = Inventory::take(session, units.collect()).await?;
+
     let mut all: Vec<_> =
         inventory.installations.iter().flat_map(Installation::directories).collect();
     all.extend(inventory.installations.iter().flat_map(Installation::present_directories));
@@ -305,7 +315,8 @@ impl FirstRound<'_> {
         }
     }
 
-    /// The second round for one target. Returns all its facts.
+    /// Runs the second round for one target: works out its new settings, checks the host for them, and returns all
+    /// facts.
     async fn complete(
         &self,
         inventory: &mut Inventory<'_>,
@@ -319,6 +330,7 @@ impl FirstRound<'_> {
         if let Some(entry) = &target.entry {
             inventory.resolve(entry, self.live).await?;
         }
+
         let is_first_pod = model.is_none() && target.entry.is_some() && inventory.awaits_a_pod();
         let template = match &model {
             Some(model) => self.template(model, inventory),
@@ -329,6 +341,7 @@ impl FirstRound<'_> {
             inventory.add_template(template.clone()).await?;
             templates.insert(entry.name.clone(), template);
         }
+
         let mut found = inventory
             .find_member(target, model.as_ref().map(|model| &model.facts.supervisor))
             .unambiguous(&target.host)?;
@@ -337,6 +350,7 @@ impl FirstRound<'_> {
         let own = found.installation.as_ref().filter(|_| is_first_pod);
         let defaults = own.and_then(|own| Some(own.settings()?.values())).unwrap_or_default();
         facts.defaults.clone_from(&defaults);
+
         let job = target.job(&facts, self.live);
         let wanted = StartSettings::new(&job, &facts, model.as_ref());
         let values = wanted.effective(&facts);
@@ -348,12 +362,14 @@ impl FirstRound<'_> {
             inventory.read_directories([found.directories.clone()]).await?;
             facts = HostFacts { defaults, ..inventory.facts(target, &found) };
         }
+
         let (own, peers) = (found.installation.as_ref(), self.peers_of(target));
         inventory.add_readiness(target, &mut facts, own, &wanted, &peers).await?;
         Ok(facts)
     }
 
-    /// The second round for the file's location of a member that runs at another one.
+    /// Runs the second round for the location that the file names, for a member that currently runs elsewhere on its
+    /// host.
     async fn relocation(
         &self,
         inventory: &mut Inventory<'_>,
@@ -385,7 +401,8 @@ impl FirstRound<'_> {
         }
     }
 
-    /// The `host:port` of the other members. Behind NAT, a host may be unable to reach its own.
+    /// Returns the `host:port` addresses that a target's host should reach. Its own are left out, because a host behind
+    /// NAT may be unable to reach them.
     fn peers_of(&self, target: &Target) -> BTreeSet<&str> {
         let running = self.live.members.iter().filter(|member| member.health.may_run());
         // Skip members that are down, unless there is no quorum: then they are about to be started.
@@ -400,6 +417,7 @@ impl FirstRound<'_> {
         let entries = self.topology.members.iter().filter(|entry| !is_down(entry));
         let urls =
             running.map(|member| &member.peer_urls).chain(entries.map(|entry| &entry.peer_urls));
+
         let serving = self.live.members.iter().filter(|member| {
             self.tries_clients
                 && member.health == Health::Healthy
@@ -407,6 +425,7 @@ impl FirstRound<'_> {
         });
         let clients = serving.filter_map(|member| member.client_urls.first());
         let clients = clients.filter(|url| !url.is_localhost() && !url.is_socket());
+
         let mut own: Vec<_> = target.entry.iter().flat_map(|entry| &entry.peer_urls).collect();
         own.extend(target.member.iter().flat_map(|member| &member.peer_urls));
         urls.flatten().filter(|url| !own.contains(url)).chain(clients).map(Url::authority).collect()

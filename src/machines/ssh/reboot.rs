@@ -19,7 +19,7 @@ impl SshDriver {
         probe::boot_id(&self.client, host).await
     }
 
-    /// Does nothing if `boot` has ended already.
+    /// Reboots a job's host. Does nothing if the host has already rebooted since it had the id `boot`.
     pub(in crate::machines) async fn reboot(
         &self,
         job: &Job,

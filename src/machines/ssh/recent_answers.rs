@@ -1,7 +1,7 @@
-//! What the hosts have just answered, so that several checks in a row probe a host only once.
+//! A short-lived cache of probe answers, so that several checks in a row probe a host only once.
 //!
-//! A script's guards check the data and the files that it edits when it acts. The certificates and the etcd binary have no
-//! such guard, so answers about them are never reused.
+//! A script checks the data and the files that it edits again when it acts. The certificates and the etcd binary have
+//! no such check, so answers about them are never reused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// For how long an answer is used again. An operator takes longer to read and confirm a plan.
+/// How long an answer stays valid. An operator takes longer than this to read and confirm a plan.
 const LASTS: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
@@ -18,9 +18,10 @@ pub(super) struct RecentAnswers(Mutex<BTreeMap<String, OfHost>>);
 
 #[derive(Default)]
 struct OfHost {
-    /// By question, each with when it arrived.
+    /// The answer to each question, with the time at which it arrived.
     answers: BTreeMap<String, (Instant, String)>,
-    /// Each question of an inventory follows from an earlier answer. The next inventory asks them all in one round trip.
+    /// The questions of earlier inventories. The first inventory learns each from an earlier answer, but the next can
+    /// ask them all in one round trip.
     inventory_questions: BTreeSet<String>,
 }
 
@@ -40,7 +41,7 @@ impl RecentAnswers {
         self.hosts().get_mut(host).and_then(|host| host.answers.remove(question));
     }
 
-    /// Adds to the questions of a host's inventory, and returns the others.
+    /// Remembers these inventory questions for a host, and returns the other remembered ones, for prefetching.
     pub(super) fn extend_inventory(&self, host: &str, questions: &[String]) -> Vec<String> {
         let mut hosts = self.hosts();
         let all = &mut hosts.entry(host.to_owned()).or_default().inventory_questions;
@@ -48,7 +49,8 @@ impl RecentAnswers {
         all.iter().filter(|other| !questions.contains(other)).cloned().collect()
     }
 
-    /// For a script that changes a host, or a wait for a change. Two names may lead to one machine, so all are forgotten.
+    /// Clears the cached answers when a host may change. Clears those of all hosts, because two names may lead to one
+    /// machine.
     pub(super) fn forget(&self) {
         self.hosts().values_mut().for_each(|host| host.answers.clear());
     }
@@ -58,7 +60,7 @@ impl RecentAnswers {
     }
 }
 
-/// The answers may hold secrets.
+/// Shows no content, because the answers may hold secrets.
 impl fmt::Debug for RecentAnswers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("RecentAnswers")

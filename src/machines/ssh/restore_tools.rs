@@ -20,7 +20,7 @@ use crate::machines::ssh::upload::{Upload, private_folder};
 use crate::plan::job::Job;
 use crate::storage::{UnpackedBackup, contents};
 
-/// The backup of a restore.
+/// A backup that is uploaded to the host for a restore.
 struct BackupUpload<'a> {
     /// Its path on this machine.
     path: &'a str,
@@ -67,12 +67,14 @@ impl SshDriver {
             Op::ForceNewCluster { .. } => (None, &Origin::Log),
             _ => return Ok(host),
         };
+
         let (data, in_place) = (&probed.facts.data, restored.is_none());
         let backup = BackupUpload::of_job(job, probed);
         host.backup = backup.as_ref().map(|backup| backup.to.clone());
         if !in_place && data.state == DataState::Whole && data.owner == restored {
             return Ok(host);
         }
+
         let tools = self.tools(job, probed).await?;
         let etcd = tools.iter().find(|tool| tool.name == "etcd" && tool.version.is_some());
         if !in_place {
@@ -85,6 +87,7 @@ impl SshDriver {
                 Some(etcd.ok_or_else(|| missing_tool(probed, "etcd", &tools))?.path.clone());
             host.etcdplan = Some(self.uploads.program(&self.client, probed).await?);
         }
+
         self.uploads.drain_notices().into_iter().for_each(&mut *say);
         if let Some(backup) = backup {
             backup.send(&self.client, probed, etcd.and_then(|etcd| etcd.version), say).await?;
@@ -93,6 +96,7 @@ impl SshDriver {
             let room = probed.room("").await?;
             check_free_space(probed, room.free, 2 * room.database + WAL_SPACE, say)?;
         }
+
         Ok(host)
     }
 
@@ -105,6 +109,7 @@ impl SshDriver {
             let folders = [&program, &real].map(|path| path.rsplit_once('/').unwrap_or_default().0);
             return probed.tools(&folders).await;
         }
+
         let folder = private_folder(&self.client, probed.host(), 0).await?;
         let changes =
             self.approved.iter().flatten().filter(|approved| approved.member == job.member);
@@ -113,6 +118,7 @@ impl SshDriver {
         let stored = probed.facts.settings().unwrap_or_default().remove(&Key::IMAGE);
         let image = planned.and_then(|change| change.to.clone()).or(stored).unwrap_or_default();
         probed.unpack(&folder, &image).await?;
+
         let mut tools = probed.tools(&[&folder]).await?;
         // A package may have left another etcd on the host.
         let minor =
@@ -135,8 +141,8 @@ impl<'a> BackupUpload<'a> {
         Some(Self { path, sha256, to })
     }
 
-    /// Checks a backup that an earlier run has uploaded. From then on its name vouches for it, so that no member is down
-    /// while it is hashed.
+    /// Deletes a backup that an earlier run uploaded, if its digest is wrong. Later steps trust the file by its name,
+    /// so that no member is down while it is hashed.
     async fn delete_if_damaged(&self, probed: &Probed<'_>) -> Result<(), Finding> {
         let Self { sha256, to, .. } = self;
         if !probed.room(to).await?.has_backup || probed.has_digest(to, sha256).await? {
@@ -145,7 +151,8 @@ impl<'a> BackupUpload<'a> {
         probed.run(&["rm", "-f", to]).await.map(drop)
     }
 
-    /// `etcd` is the version that is to start on it.
+    /// Checks and uploads the backup, unless the host already has it. `etcd` is the version that will run on the
+    /// restored data.
     async fn send(
         &self,
         ssh: &SshClient,
@@ -158,6 +165,7 @@ impl<'a> BackupUpload<'a> {
         if room.has_backup {
             return Ok(());
         }
+
         let help = "copy the backup that this plan was made from to that path";
         let unpacked =
             UnpackedBackup::open(Path::new(path)).map_err(|finding| finding.help(help))?;
@@ -168,8 +176,10 @@ impl<'a> BackupUpload<'a> {
             let message = format!("`{path}` is not the backup of this plan: its digest differs");
             return Err(Finding::refusal("E0489", message).help(help));
         }
+
         contents(unpacked.path())?.facts.check_etcd(etcd)?;
         check_free_space(probed, room.free, 2 * upload.size + WAL_SPACE / 2, say)?;
+
         say(format!("sending the backup to `{}`: {}", probed.host(), Size(upload.size)).into());
         upload.send(ssh, probed.host(), to, "600").await
     }
@@ -186,6 +196,7 @@ fn restorer<'t>(tools: &'t [Tool], etcd: Option<&Tool>) -> Option<&'t Tool> {
             tool.name == "etcdutl" || (tool.name == "etcdctl" && format(version) == (3, 5));
         restores && wanted.is_none_or(|wanted| format(wanted) == format(version))
     };
+
     let is_other = |tool: &Tool| {
         tool.version.map(|version| version.minor) != wanted.map(|version| version.minor)
     };
@@ -199,6 +210,7 @@ fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
     });
     let mut found: Vec<_> = found.collect();
     found.dedup();
+
     // A wrapper of that name must stay where it is.
     let is_taken = tools
         .iter()
@@ -209,6 +221,7 @@ fn missing_tool(probed: &Probed<'_>, program: &str, tools: &[Tool]) -> Finding {
         _ if probed.facts.supervisor.container().is_some() => "in its image",
         _ => "beside its etcd",
     };
+
     Finding::refusal("E0489", format!("`{}` has no `{program}` for the restore", probed.host()))
         .detail(format!("searched {places}, on `PATH` and in `/usr/local/bin`"))
         .details(found)

@@ -1,4 +1,4 @@
-//! Runs scripts on hosts, over one connection to each. So a command logs in once, and sudo asks once.
+//! Runs scripts on hosts, over one connection to each, so that a command logs in once and sudo asks once.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -35,11 +35,11 @@ pub(super) struct SshClient {
 pub(super) struct Call {
     host: String,
     shell: Shell,
-    /// Where the shell goes back to.
+    /// The slot that the shell is returned to when the script succeeds.
     slot: OwnedMutexGuard<Option<Shell>>,
-    /// How long nothing may move.
+    /// The timeout for each read or write.
     limit: Duration,
-    /// What is reported if the script fails. Its help gives way to that of the script.
+    /// The finding to report if the script fails. Hints that the script prints replace its own.
     failed: Finding,
     logged: Logged,
     _awaited: Awaited,
@@ -55,7 +55,7 @@ impl SshClient {
         }
     }
 
-    /// Lets ssh log in while this process does something else. The first script reports any failure.
+    /// Starts a login in the background. The first script on that host reports any failure.
     pub(super) async fn log_in_ahead(&self, host: &str) {
         if self.slot(host).lock().await.is_none()
             && let Some(begun) = self.login.begin(host).await
@@ -74,7 +74,7 @@ impl SshClient {
         self.run_read_only(script, on_line).await
     }
 
-    /// The same for a script that changes nothing.
+    /// Like `run`, but keeps the cached probe answers, because the script changes nothing.
     pub(super) async fn run_read_only(
         &self,
         script: &Script,
@@ -87,7 +87,8 @@ impl SshClient {
             .await
     }
 
-    /// Starts a script in a subshell. It must read exactly its input, whose end it does not see.
+    /// Starts a script in a subshell. The script must read exactly the input that it is sent, because it gets no
+    /// end-of-file.
     pub(super) async fn start(
         &self,
         host: &str,
@@ -112,17 +113,20 @@ impl SshClient {
         let (awaited, host) = (Awaited::new(host), host.to_owned());
         // The script may hold secrets, so the log only says what it is for.
         let logged = Logged::begin(format!("ssh: {purpose} on `{host}`"));
-        // The host may have rebooted since its last script. Every script may run twice.
+
+        // Log in again if the old shell is dead, as after a reboot. Every script is safe to run twice.
         if let Some(mut shell) = slot.take()
             && shell.begin(script, BEGIN_TIMEOUT).await.is_ok()
         {
             return Ok(Call { host, shell, slot, limit, failed, logged, _awaited: awaited });
         }
+
         let mut login = Logged::begin(format!("ssh: log in to `{host}`"));
         let begun = self.begun.lock().await.remove(&host);
         let shell = Box::pin(self.login.open(&host, begun)).await;
         let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
         login.end_with(&shell.stderr, "ok");
+
         let mut call = Call { host, shell, slot, limit, failed, logged, _awaited: awaited };
         let script = format!("{PROBE_FUNCTIONS}={}\n{script}", quote(&probe_functions()));
         match call.shell.begin(&script, BEGIN_TIMEOUT).await {
@@ -158,12 +162,13 @@ impl Call {
         {
             on_line(line);
         }
+
         self.logged.end_with(&self.shell.stderr, "ok");
         *self.slot = self.shell.rearm().await;
         Ok(())
     }
 
-    /// All further lines of output, if the script succeeds.
+    /// Waits for the script to succeed, and returns its remaining lines of output.
     pub(super) async fn lines(self) -> Result<Vec<String>, Finding> {
         let mut lines = Vec::new();
         self.finish(|line| lines.push(line)).await.map(|()| lines)
@@ -175,6 +180,7 @@ impl Call {
             other => format!("{other:?}"),
         };
         self.logged.end_with(&self.shell.stderr, outcome);
+
         let failed = self.failed.clone();
         match broken {
             Broken::Stalled(limit) => {

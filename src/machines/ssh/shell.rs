@@ -21,14 +21,16 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::time::{sleep, timeout};
 
-/// What the root shell runs first. The words that it prints are not in it, so that a message which quotes the command
-/// is not taken for them. If `sh` is bash, an exported `TMOUT` would cut every `read` short.
+/// The root shell's first command, which prints the greeting.
+///
+/// The command does not contain the greeting literally, so a message that quotes the command is not mistaken for it. If
+/// `sh` is bash, an exported `TMOUT` would cut every `read` short.
 pub(super) const FIRST_COMMAND: &str =
     r#"unset TMOUT; umask 022; echo; echo "etcdplan runs as $(id -u)"; exec sh -s"#;
 
 const GREETING: &[u8] = b"etcdplan runs as 0\n";
 
-/// What sudo is told to ask with.
+/// The password prompt that is passed to `sudo -p`.
 pub(super) const PROMPT: &str = "etcdplan needs a password:";
 
 /// The exit status of ssh for its own errors.
@@ -40,7 +42,7 @@ const DRAIN: Duration = Duration::from_millis(200);
 /// How many lines of stderr are shown.
 const MAX_STDERR_LINES: usize = 40;
 
-/// The connection is closed on drop.
+/// A root shell on a host, over one ssh process. The connection is closed on drop.
 #[derive(Debug)]
 pub(super) struct Shell {
     ssh: Child,
@@ -49,7 +51,7 @@ pub(super) struct Shell {
     errors: ChildStderr,
     /// What has arrived on stderr since the last script began.
     pub stderr: Vec<u8>,
-    /// It is random, so that no data has it.
+    /// The line that delimits scripts and their output. It is random, so that no data contains it.
     mark: String,
 }
 
@@ -58,7 +60,7 @@ pub(super) struct Shell {
 pub(super) enum Broken {
     /// The script or ssh has ended too soon, with the status of the script or with [`SSH_FAILED`].
     Ended { status: i32, stderr: Vec<String> },
-    /// Nothing has moved for this long.
+    /// The connection made no progress for this long.
     Stalled(Duration),
     /// The ssh of a jump host, or another proxy, wanted to ask something on the terminal.
     Asks,
@@ -74,7 +76,7 @@ pub(super) enum Greeting {
 impl Shell {
     /// Starts ssh. Nothing but a password that was asked for may be written before [`Greeting::Ready`].
     pub(super) fn spawn(ssh: &mut Command) -> io::Result<Self> {
-        // In a process group of its own, it does not get the Ctrl-C that ends the run after its step.
+        // In its own process group, ssh does not get the Ctrl-C that ends the run after the current step.
         ssh.kill_on_drop(true).process_group(0);
         let mut ssh =
             ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
@@ -83,6 +85,7 @@ impl Shell {
         else {
             return Err(io::ErrorKind::BrokenPipe.into());
         };
+
         let mark = format!("etcdplan-{:016x}\n", RandomState::new().hash_one(()));
         Ok(Self { ssh, input, output: BufReader::new(output), errors, stderr: Vec::new(), mark })
     }
@@ -108,6 +111,7 @@ impl Shell {
                 }
             }
         };
+
         let answer = tokio::select! {
             answer = timeout(limit, answer) => answer,
             asks = asks => return Err(asks),
@@ -122,11 +126,12 @@ impl Shell {
     /// Sends a script, and waits until it runs. The shell has read all of it by then, so what follows is its input.
     pub(super) async fn begin(&mut self, script: &str, limit: Duration) -> Result<(), Broken> {
         let mark = self.mark.trim_end();
-        // The pause lets sudo pass the last words of a failed script on.
+        // The pause lets sudo forward the last output of a failed script.
         let text = format!(
             "{{\necho {mark}\n{script}\nstatus=$?\n[ $status = 0 ] || {{ sleep 0.2; exit $status; }}\n\
              echo {mark}\nread -r line && [ \"$line\" = {mark} ] || exit 1\n}}\n"
         );
+
         self.stderr.clear();
         self.write(text.as_bytes(), limit).await?;
         while self.line(limit).await?.is_some() {}
@@ -141,7 +146,8 @@ impl Shell {
         }
     }
 
-    /// The next line of output. `None`: the script has succeeded. Its output must end with a line break.
+    /// Reads the next line of output, or returns `None` once the script has succeeded. The script's output must end
+    /// with a line break.
     pub(super) async fn line(&mut self, limit: Duration) -> Result<Option<String>, Broken> {
         let mut line = Vec::new();
         let read = async {
@@ -192,6 +198,7 @@ impl Shell {
         let Ok(status) = timeout(limit, self.ssh.wait()).await else {
             return Broken::Stalled(limit);
         };
+
         // Use what has arrived by the timeout.
         let _ = timeout(DRAIN, self.errors.read_to_end(&mut self.stderr)).await;
         let status = status.ok().and_then(|status| status.code()).unwrap_or(SSH_FAILED);
@@ -199,7 +206,7 @@ impl Shell {
     }
 }
 
-/// The end of what ssh has written to stderr.
+/// Returns the last non-empty lines of ssh's stderr.
 pub(super) fn last_lines(stderr: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(stderr);
     let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
@@ -208,8 +215,10 @@ pub(super) fn last_lines(stderr: &[u8]) -> Vec<String> {
     lines
 }
 
-/// A proxy does not inherit `BatchMode`. If it turns to the terminal, the kernel stops the whole process group of ssh.
-/// This waits for that, and ends the group.
+/// Waits until ssh's proxy tries to prompt on the terminal, and then kills ssh's process group.
+///
+/// A proxy does not inherit `BatchMode`. If it uses the terminal, the kernel stops the whole group, which this function
+/// detects.
 pub(super) fn end_if_it_asks(ssh: &Child) -> impl Future<Output = Broken> + use<> {
     let group = ssh.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     async move {
@@ -218,6 +227,7 @@ pub(super) fn end_if_it_asks(ssh: &Child) -> impl Future<Output = Broken> + use<
         while !matches!(waitid(WaitId::Pid(group), options), Ok(Some(status)) if status.stopped()) {
             sleep(Duration::from_millis(100)).await;
         }
+
         // A group that is gone already needs no signal.
         let _ = kill_process_group(group, Signal::KILL);
         Broken::Asks

@@ -37,7 +37,8 @@ use progress::Meter;
 
 pub use progress::CopyProgress;
 
-/// If a pass sends more bytes than this, much has changed meanwhile. Another pass then follows before the stop.
+/// The number of bytes sent above which another pass follows before the stop, because much will have changed during
+/// such a long pass.
 const LONG_PASS: u64 = 64 << 20;
 
 /// Limits the passes before the stop, because clients may write faster than the network can copy.
@@ -71,7 +72,7 @@ struct End<'a> {
 }
 
 impl SshDriver {
-    /// Copies the data of a member that runs, for the job that will move it. Returns what to tell the operator.
+    /// Copies a running member's data ahead of the job that will move it. Returns a line for the operator.
     pub(in crate::machines) async fn copy_ahead(
         &self,
         job: &Job,
@@ -86,6 +87,7 @@ impl SshDriver {
                 break;
             }
         }
+
         let Transfer { source, target } = transfer;
         let (member, host) = (&job.member, target.host());
         let line = format!("sent {} to `{host}` while {member} was running", Size(sent));
@@ -93,7 +95,7 @@ impl SshDriver {
         Ok(line.into())
     }
 
-    /// Performs a move over ssh, for a member that is down. Returns what to tell the operator.
+    /// Moves the data of a stopped member to its new host. Returns a line for the operator.
     pub(in crate::machines) async fn move_data(
         &self,
         job: &Job,
@@ -108,6 +110,7 @@ impl SshDriver {
             let sent = transfer.pass(list, &Meter::new(on_progress)).await;
             let sent = sent.and_then(|sent| transfer.verify().map(|()| sent));
             let sent = sent.map_err(|why| if was_placed { half_done(job, why) } else { why })?;
+
             if let Err(why) = transfer.target.call("put_in_place").await {
                 // After a lost connection, the script may still be at work.
                 let has_ended = why.severity != Severity::NotYet;
@@ -115,9 +118,11 @@ impl SshDriver {
                 let is_empty = now.is_ok_and(|now| now.facts.data.state == DataState::Empty);
                 return Err(if has_ended && is_empty { why } else { half_done(job, why) });
             }
+
             let (sent, all) = (Size(sent), Size(transfer.source.contents.size()));
             format!("sent {sent} of {all} while {} was down", job.member)
         };
+
         let lines = transfer.source.call("leave").await.map_err(|why| half_done(job, why))?;
         let kept = lines.iter().find_map(|line| line.strip_prefix("kept ")).unwrap_or_default();
         Ok(format!("{what}; `{}` keeps the old data in {kept}", transfer.source.host()).into())
@@ -130,6 +135,7 @@ impl SshDriver {
             let facts = self.probe(&job).await?.facts;
             Ok::<_, Finding>(End { ssh: &self.client, job, facts, contents })
         };
+
         let (data, copy) = self.digests.take(&stop.member);
         let (source, target) = try_join(end(stop, data), end(start, copy)).await?;
         if target.facts.data.is_guess {
@@ -152,7 +158,7 @@ impl DigestCache {
 }
 
 impl Transfer<'_> {
-    /// Compares the digests, which each host has computed from its own files.
+    /// Fails if the copy differs from the source, by the digests that each host has computed from its own files.
     fn verify(&self) -> Result<(), Finding> {
         let Some(name) = self.source.contents.first_difference(&self.target.contents) else {
             return Ok(());
@@ -174,19 +180,20 @@ impl End<'_> {
         data.state == DataState::Whole && ids.is_some_and(|(owner, live)| owner.member == live.id)
     }
 
-    /// Starts functions of `move_data/transfer_over_ssh.sh`.
+    /// Starts a script on this host whose `main` calls functions of `move_data/transfer_over_ssh.sh`.
     async fn start(&self, main: &'static str) -> Result<Call, Finding> {
         let host = Host::probed(&self.job, &self.facts);
         let script = Script::of_transfer(&self.job, &host, main);
         let (owner, listing) = (quote(&host.owner.unwrap_or_default()), self.contents.listing());
         let text = format!("BLOCK={BLOCK} OWNER={owner} LISTING={listing}\nexec 4<&0\n{script}");
+
         self.ssh.recent.forget();
         self.ssh
             .start(self.host(), &text, STALL, "copy data", cannot_copy(&self.job).help(HELP))
             .await
     }
 
-    /// Runs functions that need no input, and returns their lines.
+    /// Runs a transfer script that needs no input, and returns its lines of output.
     async fn call(&self, main: &'static str) -> Result<Vec<String>, Finding> {
         self.start(main).await?.lines().await
     }
@@ -197,8 +204,8 @@ pub(in crate::machines) fn cannot_copy(job: &Job) -> Finding {
     Finding::error("E0530", format!("the copy of the data of {member} failed on `{host}`"))
 }
 
-/// The error once the new host may have the data. The member must not start on its old host then, because two
-/// processes could run with the same id.
+/// Builds the error for a move that failed when the new host may already have the data. The member must not start on
+/// its old host then, because two processes could run with the same id.
 fn half_done(job: &Job, why: Finding) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
     Finding::error(

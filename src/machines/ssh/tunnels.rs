@@ -22,7 +22,7 @@ use crate::machines::ssh::login::{Login, Master, NotForwarded, lost_connection};
 
 use logins::Logins;
 
-/// For how long a detour without an answer is not tried again. sshd keeps each such attempt for two minutes.
+/// How long to wait before retrying a detour that timed out. sshd keeps each such attempt open for two minutes.
 const DETOUR_PAUSE: Duration = Duration::from_secs(30);
 
 /// How long a host may take to resolve a name.
@@ -37,13 +37,13 @@ pub(super) struct SshTunnels {
 
 #[derive(Debug, Default)]
 struct Known {
-    /// What ssh calls the host of a URL.
+    /// The ssh host name or alias for each URL.
     hosts: Vec<(Url, String)>,
     /// The addresses of each host name.
     addresses: BTreeMap<String, Arc<OnceCell<BTreeSet<IpAddr>>>>,
     /// When a detour through a host to a URL was last left unanswered.
     unanswered: BTreeMap<(String, Url), Instant>,
-    /// The hosts that need no warning of a detour, because they have had one or have worked before.
+    /// The hosts that need no warning about a detour, because it was already given or a direct tunnel has worked.
     settled: BTreeSet<String>,
 }
 
@@ -57,7 +57,7 @@ impl SshTunnels {
         self.known().hosts.extend(urls.into_iter().map(|url| (url.clone(), host.to_owned())));
     }
 
-    /// What ssh calls the host of a URL. A loopback address that no member has means the first host, never this machine.
+    /// Returns the ssh host for a URL. A loopback address that no member has means the first host, never this machine.
     pub(super) fn host_of(&self, url: &Url) -> String {
         let hosts = &self.known().hosts;
         let exact = hosts.iter().find(|(known, _)| known.is_at(url));
@@ -66,7 +66,7 @@ impl SshTunnels {
         exact.or(beside).or(first).map_or(url.host(), |(_, host)| host).to_owned()
     }
 
-    /// The master that `url` goes through, after its login.
+    /// Returns the ssh master for a URL's host, logging in first if necessary.
     pub(super) async fn master_for(&self, url: &Url) -> Result<Arc<Master>, Finding> {
         // The member list may hold any text, and ssh passes a host's name to the shell of a `ProxyCommand`.
         Url::parse(url.as_str()).map_err(|problem| Finding::error("E0510", problem))?;
@@ -84,6 +84,7 @@ impl SshTunnels {
         self.logins.begin(&self.host_of(url), url);
     }
 
+    /// Opens a tunnel to a URL through its own host, or else through another host.
     async fn connect(&self, url: &Url, limit: Duration) -> Result<Box<dyn Stream>, TunnelError> {
         let host = self.host_of(url);
         let why = match self.master_for(url).await {
@@ -112,10 +113,12 @@ impl SshTunnels {
             },
             Err(why) => why,
         };
+
         let Some((other, stream)) = self.detour(&host, url, limit).await else {
             let message = format!("ssh cannot reach `{url}`: {}", why.message.as_str());
             return Err(TunnelError::Broken(Finding { message: message.into(), ..why }));
         };
+
         if self.known().settled.insert(host) {
             let warning =
                 Finding::warning("W0570", format!("ssh reaches `{url}` only through `{other}`"));
@@ -127,7 +130,8 @@ impl SshTunnels {
         Ok(stream)
     }
 
-    /// Debian resolves a host's own name to 127.0.1.1, where etcd does not listen.
+    /// Connects to a URL from its own host, and tries the name's addresses if that is refused. Debian resolves a host's
+    /// own name to 127.0.1.1, where etcd does not listen.
     async fn forward_on_own_host(
         &self,
         master: &Master,
@@ -145,7 +149,8 @@ impl SshTunnels {
         by_name
     }
 
-    /// A connection through any other host, and that host. On another host, a loopback address is another member.
+    /// Connects to a URL through a host other than `own`, and returns that host and the connection. Loopback URLs are
+    /// excluded, because on another host they lead to a different member.
     async fn detour(
         &self,
         own: &str,
@@ -155,6 +160,7 @@ impl SshTunnels {
         if url.is_localhost() || url.is_wildcard() {
             return None;
         }
+
         self.logins.any().await;
         for (host, master) in self.logins.all() {
             let way = (host.clone(), url.clone());
@@ -163,6 +169,7 @@ impl SshTunnels {
             {
                 continue;
             }
+
             match forward(&master, url.host(), url, limit).await {
                 Ok(stream) => return Some((host, stream)),
                 Err(NotForwarded::Forbidden | NotForwarded::Lost) => {}
@@ -176,11 +183,12 @@ impl SshTunnels {
         None
     }
 
-    /// The addresses of the host name in a URL, if it has one. The first answer for a name is kept.
+    /// Resolves a URL's host name on the master's host, and caches the first answer. Empty if the URL has no host name.
     async fn addresses(&self, master: &Master, url: &Url) -> BTreeSet<IpAddr> {
         if !url.has_host_name() {
             return BTreeSet::new();
         }
+
         let script = format!(
             "echo; echo \"connection $SSH_CONNECTION\"; getent ahosts -- {}\n",
             quote(url.host())
@@ -189,6 +197,7 @@ impl SshTunnels {
             let lines = master.output_of(&script, RESOLVE_TIMEOUT).await;
             if lines.is_empty() { Err(()) } else { Ok(addresses_in(&lines)) }
         };
+
         let known = Arc::clone(self.known().addresses.entry(url.canonical_host()).or_default());
         known.get_or_try_init(ask).await.cloned().unwrap_or_default()
     }
@@ -240,7 +249,7 @@ fn forbidden(host: &str, url: &Url) -> Finding {
         .help("set `AllowTcpForwarding local` in its sshd_config, and check `PermitOpen` and the options of your key")
 }
 
-/// Reads the output of `getent`. A loopback address stands for the one at which ssh has reached the host.
+/// Parses the output of `getent`. A loopback address is replaced by the address at which ssh reached the host.
 fn addresses_in(lines: &[String]) -> BTreeSet<IpAddr> {
     let word = |line: &str, index| line.split_whitespace().nth(index)?.parse::<IpAddr>().ok();
     let own = lines.iter().find_map(|line| word(line.strip_prefix("connection ")?, 2));

@@ -1,4 +1,4 @@
-//! Uploads files to a host and verifies their digests. Programs go into a private folder that is deleted when this
+//! Uploads files to a host and verifies their digests. Programs go into a private directory that is deleted when this
 //! command ends.
 
 use std::fs::File;
@@ -13,7 +13,7 @@ use crate::base::finding::Finding;
 use crate::machines::script::{UNLIMITED, quote};
 use crate::machines::ssh::script_runner::SshClient;
 
-/// How long a host may take to make a folder.
+/// How long a host may take to create a directory.
 const FOLDER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Space in bytes for the etcd and etcdutl that are copied out of a pod's image.
@@ -27,8 +27,8 @@ pub(super) struct Upload {
     pub sha256: String,
 }
 
-/// The folder on a host that only root can use, and that lasts as long as the connection. A new one has room for `size`
-/// bytes and etcd's tools.
+/// Returns a directory on the host that only root can use, and that lasts as long as the connection. A new one has room
+/// for `size` bytes and etcd's tools.
 pub(super) async fn private_folder(
     ssh: &SshClient,
     host: &str,
@@ -63,6 +63,7 @@ impl Upload {
         let cannot = || Finding::error("E0488", format!("cannot write `{to}` on `{host}`"));
         let unreadable = |error: io::Error| cannot().detail(error);
         let mut file = tokio::fs::File::open(path).await.map_err(unreadable)?.take(*size);
+
         let script = concat!(
             include_str!("../shell/common/selinux_labels.sh"),
             include_str!("../shell/upload/receive_file.sh")
@@ -70,6 +71,7 @@ impl Upload {
         let script =
             format!("FILE={} SIZE={size} SHA256={sha256} MODE={mode}\n{script}", quote(to));
         let mut call = ssh.start(host, &script, UNLIMITED, "write a file", cannot()).await?;
+
         let mut block = Vec::with_capacity(1 << 20);
         while file.limit() > 0 {
             block.clear();
@@ -78,6 +80,7 @@ impl Upload {
             }
             call.write(&block).await?;
         }
+
         call.finish(drop).await
     }
 }

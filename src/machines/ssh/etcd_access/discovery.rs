@@ -19,26 +19,28 @@ use crate::machines::ssh::login::Login;
 use crate::machines::ssh::probe::{CredentialProbe, EtcdOnHost};
 use crate::topology::{Ssh, SshAccess, Topology};
 
-/// What `--from-host` has found out about the way to a cluster.
+/// How to reach a cluster and its members' hosts, as discovered by `--from-host`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Route {
     pub access: SshAccess,
-    /// What ssh calls a member's host, unless its URLs already name that host.
+    /// The ssh alias of each member's host, unless the member's URLs already name that host.
     pub aliases: BTreeMap<MemberId, String>,
-    /// The member of that host, if it did not answer for the cluster. The cluster may not list it.
+    /// The member on the `--from-host` host, if it did not answer for the cluster. The cluster may not list it.
     pub own: Option<LiveMember>,
-    /// Whom a member has listed. It may not answer again.
+    /// The member list that a member returned. It is kept because that member may not answer again.
     pub listed: Vec<LiveMember>,
-    /// What the hosts list, if no member has answered.
+    /// The member lists in the hosts' data directories, if no member answered.
     pub stored: Option<StoredCluster>,
 }
 
-/// A client, or why there is none, and the way that it takes.
+/// The result of a discovery: a client or the error that prevented one, and the route to the cluster.
 pub(crate) type Reached = (Result<Cluster, Finding>, Route);
 
 impl Gateway {
-    /// If the host has several members, the endpoints in `settings` choose one. With `reads_hosts`, the data of the other
-    /// hosts is read too if no member answers.
+    /// Finds a cluster from one of its hosts, and connects to it through ssh.
+    ///
+    /// If the host has several members, the endpoints in `settings` choose one. With `reads_hosts`, the data of the
+    /// other hosts is read too if no member answers.
     pub(crate) async fn discover(
         host: &str,
         ssh: Ssh,
@@ -49,12 +51,14 @@ impl Gateway {
         let mut login = Login::new(ssh, Path::new(""));
         (login.terminal, login.sibling) = (Some(terminal), Some(host.to_owned()));
         let gateway = Self::new(login, true);
+
         // The member's own URL is not known yet.
         let usual = Url::observed("http://127.0.0.1:2379");
         gateway.tunnels.add_host(host, [&usual]);
         let root = gateway.root_shell(&usual).await?;
         let probe = CredentialProbe::new(&root, host);
         let etcd = only_member(&probe, host, &settings.endpoints).await?;
+
         let settings = Settings { endpoints: etcd.client_urls(), ..settings };
         gateway.tunnels.add_host(host, &settings.endpoints);
         let cluster = match &etcd.client_urls() {
@@ -64,6 +68,7 @@ impl Gateway {
             }
             _ => gateway.client(settings.clone(), PemFiles::default()),
         };
+
         let listed = member_list(&cluster).await;
         let own = LiveMember {
             name: Some(etcd.name().into()),
@@ -72,15 +77,18 @@ impl Gateway {
         };
         let route = gateway.route(host, &own, &listed, &settings).await;
         let mut found = (cluster, Route { listed: listed.clone(), ..route });
+
         // A member that was restored by hand is a cluster of one.
         if listed.len() > 1 || (listed.len() == 1 && !reads_hosts) {
             return Ok(found);
         }
+
         let stored = probe.stored_members(&etcd).await?;
         let Some(own) = stored.own() else { return Ok(found) };
         let is_answered = !listed.is_empty();
         let by_peers =
             Box::pin(gateway.ask_peers(stored, &own, &settings, reads_hosts && !is_answered)).await;
+
         let lists_own =
             by_peers.1.listed.iter().any(|member| member.peer_urls.shares_host(&own.peer_urls));
         match by_peers {
@@ -91,7 +99,8 @@ impl Gateway {
         Ok(found)
     }
 
-    /// Asks the members that the hosts have stored. Each further host may name more.
+    /// Connects to the peers listed in a host's data. With `reads_hosts`, if none answers, reads their hosts' data to
+    /// find more peers.
     async fn ask_peers(
         &self,
         first: StoredMembers,
@@ -103,6 +112,7 @@ impl Gateway {
         let mut read = BTreeSet::from([host.clone()]);
         let mut stored = StoredCluster(vec![first]);
         let (mut cluster, mut asked) = (Err(no_member(&host)), Urls::default());
+
         loop {
             let candidates = stored.candidates();
             // A restore by hand may have given the host's own member another peer URL.
@@ -113,12 +123,14 @@ impl Gateway {
                 peers.flat_map(|member| member.client_urls.iter().cloned()).collect();
             let settings = Settings { endpoints, ..settings.clone() };
             self.route(&host, own, &candidates, &settings).await;
+
             let mut listed = Vec::new();
             if settings.endpoints != asked {
                 asked.clone_from(&settings.endpoints);
                 cluster = self.client_for_peers(&settings, own).await;
                 listed = member_list(&cluster).await;
             }
+
             let unread: Vec<_> =
                 asked.iter().filter(|url| read.insert(self.tunnels.host_of(url))).collect();
             if !listed.is_empty() || !reads_hosts || unread.is_empty() {
@@ -139,12 +151,13 @@ impl Gateway {
                 };
                 return (cluster, route);
             }
+
             let copies = unread.into_iter().map(|url| self.stored_at(url));
             stored.0.extend(join_all(copies).await.into_iter().flatten());
         }
     }
 
-    /// The key comes from a peer if possible: the first host's own may be the very trouble.
+    /// Creates a client for the peers. It prefers a peer's certificate, because the first host's may be the problem.
     async fn client_for_peers(
         &self,
         settings: &Settings,
@@ -157,7 +170,7 @@ impl Gateway {
         self.with_credentials_of_any_host(&Topology::default(), &urls, settings).await
     }
 
-    /// `None`: that host is not reached, or has no such member.
+    /// Reads the member list stored on a URL's host. Returns `None` if the host or its member cannot be found or read.
     async fn stored_at(&self, url: &Url) -> Option<StoredMembers> {
         let (root, host) = (self.root_shell(url).await.ok()?, self.tunnels.host_of(url));
         let probe = CredentialProbe::new(&root, &host);
@@ -168,7 +181,7 @@ impl Gateway {
         probe.stored_members(&etcd).await.ok()
     }
 
-    /// Learns what ssh calls the hosts of these members.
+    /// Finds the ssh aliases of these members' hosts, registers them with the tunnels, and returns the route.
     async fn route(
         &self,
         host: &str,
@@ -184,6 +197,7 @@ impl Gateway {
                 self.tunnels.add_host(&alias, peer_urls);
                 return Some((member.id, alias));
             }
+
             let is_own = peer_urls.shares_any(&own.peer_urls)
                 || (member.name == own.name && client_urls.shares_any(&own.client_urls));
             let alias = if is_own {
@@ -199,6 +213,7 @@ impl Gateway {
             is_needed.then_some((member.id, alias))
         });
         let aliases = join_all(aliases).await.into_iter().flatten().collect();
+
         let like = self.login.has_jump_host(host).await.then(|| host.to_owned());
         let access = SshAccess { tunnels: true, like, credentials: needs_credentials(settings) };
         Route { access, aliases, ..Route::default() }
@@ -210,7 +225,10 @@ async fn member_list(cluster: &Result<Cluster, Finding>) -> Vec<LiveMember> {
     cluster.member_list().await
 }
 
-/// If no settings are found, as without its manifest, the member may still have its data in the usual place.
+/// Finds the one member on a host that matches `endpoints`, and fails if that is ambiguous or none matches.
+///
+/// If the host has no settings at all, as without its manifest, returns empty ones: the data may still be in the usual
+/// place.
 async fn only_member(
     probe: &CredentialProbe<'_>,
     host: &str,
@@ -225,6 +243,7 @@ async fn only_member(
         !etcd.client_urls().is_empty()
             && seen.insert(etcd.name().to_owned() + &etcd.client_urls().to_string())
     });
+
     let listed: Vec<_> = all
         .iter()
         .map(|etcd| {
@@ -234,6 +253,7 @@ async fn only_member(
     if listed.is_empty() {
         return Ok(EtcdOnHost::planned(Values::new()));
     }
+
     all.retain(|etcd| endpoints.is_empty() || etcd.client_urls().shares_any(endpoints));
     let problem = match (all.pop(), all.is_empty()) {
         (Some(only), true) => return Ok(only),

@@ -1,4 +1,4 @@
-//! etcd knows a host by its address, and the user's ssh configuration often only by an alias.
+//! Finds the ssh alias of a host. etcd knows a host by its address, but the ssh configuration often only by an alias.
 
 use std::{env, fs};
 
@@ -8,13 +8,15 @@ use crate::base::finding::Finding;
 use crate::machines::ssh::login::{Destination, HostConfig, Login};
 
 impl Login {
-    /// How to reach a host. If the configuration has no jump host for it, it is reached like the sibling.
+    /// Decides how to reach a host. One without its own jump host or `HostName` uses the sibling's jump host, if
+    /// possible.
     pub(super) async fn destination(&self, host: &str) -> Result<Destination, Finding> {
         let own = self.configured(host, host, &[]).await?;
         let is_unconfigured = own.config.jump_host().is_none() && own.config.is_at(host);
         let Some(sibling) = self.sibling.as_ref().filter(|_| is_unconfigured) else {
             return Ok(own);
         };
+
         // The sibling's own master would lead to the sibling.
         let mut elsewhere = vec![
             format!("-oHostName={}", host.replace('%', "%%")),
@@ -33,6 +35,7 @@ impl Login {
             };
             elsewhere.push(format!("-oHostKeyAlias={own}"));
         }
+
         let like_sibling = self.configured(host, sibling, &elsewhere).await?;
         Ok(if like_sibling.config.jumps_to_any_host() { like_sibling } else { own })
     }
@@ -42,8 +45,8 @@ impl Login {
         self.configured(host, host, &[]).await.is_ok_and(|to| to.config.jumps_to_any_host())
     }
 
-    /// Guesses the alias of a member's host from that of its sibling, whose member is called `siblings_name`. A guess
-    /// counts only if the configuration bears it out.
+    /// Guesses the ssh alias of a member's host from the sibling host's alias, whose member is called `siblings_name`.
+    /// A guess counts only if the ssh configuration confirms it.
     pub(in crate::machines::ssh) async fn alias(
         &self,
         name: &str,
@@ -57,6 +60,7 @@ impl Login {
         let config_of =
             async |alias: &str| Some(self.configured(alias, alias, &[]).await.ok()?.config);
         let model = config_of(sibling).await?;
+
         let is_word = |name: &str| {
             !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
         };
@@ -69,15 +73,17 @@ impl Login {
                 return Some(renamed);
             }
         }
+
         self.alias_at(address, sibling, &model).await
     }
 
-    /// An alias that leads to this address by the same way as the sibling, whose configuration is `model`.
+    /// Finds an alias for this address that has the same jump host as the sibling, whose configuration is `model`.
     async fn alias_at(&self, address: &str, sibling: &str, model: &HostConfig) -> Option<String> {
         let usual = env::home_dir().map(|home| home.join(".ssh/config"));
         let file =
             self.config_file.clone().or(usual).and_then(|file| fs::read_to_string(file).ok());
         let named = named_in(&file.unwrap_or_default(), address);
+
         let guesses = named.into_iter().chain(renumbered(sibling)).map(async |guess| {
             let config = self.configured(&guess, &guess, &[]).await.ok()?.config;
             (config.is_at(address) && config.jump_host() == model.jump_host()).then_some(guess)
@@ -102,7 +108,7 @@ fn named_in(config: &str, address: &str) -> Vec<String> {
     names
 }
 
-/// An alias with every digit in place of its last one.
+/// Returns the ten variants of an alias in which its last digit is replaced by 0 to 9.
 fn renumbered(alias: &str) -> Vec<String> {
     let Some((before, after)) = alias.rsplit_once(|c: char| c.is_ascii_digit()) else {
         return Vec::new();

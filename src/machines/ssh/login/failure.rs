@@ -1,18 +1,18 @@
-//! Explains why a login has given no root shell, from the words of ssh and sudo.
+//! Explains why a login gave no root shell, from the error messages of ssh and sudo.
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::machines::ssh::login::Destination;
 use crate::machines::ssh::shell::{Broken, SSH_FAILED};
 
-/// A known failure. `login` has the arguments of ssh that lead to the host.
+/// A known login failure, recognized by one of `signs` in stderr. `help` gets the ssh arguments that lead to the host.
 struct Cause {
     signs: &'static [&'static str],
     problem: &'static str,
     help: fn(login: &str) -> String,
 }
 
-/// The first match wins.
+/// The known failures of ssh. The first match wins.
 const OF_SSH: [Cause; 8] = [
     Cause {
         signs: &["Can't open user config file"],
@@ -94,14 +94,14 @@ const OF_SUDO: [Cause; 3] = [
     },
 ];
 
-/// What `sudo -n` says, and what sudo-rs does.
+/// The messages with which `sudo -n` and sudo-rs say that they need a password.
 const NEEDS_PASSWORD: [&str; 2] = ["a password is required", "authentication is required"];
 
-/// What they say after a wrong password, if they do not ask again.
+/// The messages of sudo and sudo-rs after a wrong password, if they do not prompt again.
 const REJECTS_PASSWORD: [&str; 4] =
     ["incorrect password", "try again", "uthentication fail", "authentication attempts"];
 
-/// What ssh says if its jump host or its proxy ends the connection.
+/// The messages of ssh when its jump host or proxy ends the connection.
 const PROXY_FAILS: [&str; 2] = ["kex_exchange_identification", "UNKNOWN port 65535"];
 
 const ASKS: &str = "asks a question, which etcdplan cannot pass on";
@@ -117,7 +117,7 @@ pub(in crate::machines::ssh) fn lost_connection(host: &str) -> Finding {
 /// Why a login has failed.
 pub(in crate::machines::ssh) struct FailedLogin {
     pub why: Finding,
-    /// The host or its jump host has seen it fail, which it may hold against the user.
+    /// Whether authentication failed at the host or its jump host, which may count toward locking the user out.
     pub is_rejected: bool,
 }
 
@@ -146,6 +146,7 @@ pub(super) fn rejects_password(broken: &Broken) -> bool {
 }
 
 impl Destination {
+    /// Turns a failed login into a finding that names the likely cause.
     pub(super) fn explain(&self, broken: Broken) -> Finding {
         let host = &self.host;
         let login = shell_words::join(self.shown.iter().chain([&self.name]));
@@ -153,6 +154,7 @@ impl Destination {
             let help = format!("check that this command works: `ssh {login} sudo sh -c true`");
             cannot_work(host, problem).help(help)
         };
+
         let (status, stderr) = match broken {
             Broken::Ended { status, stderr } => (status, stderr),
             Broken::Asks => {
@@ -170,7 +172,8 @@ impl Destination {
                     .detail(format!("waited for {}{through}", TimeSpan::rounded(limit)));
             }
         };
-        // The other lines are then about the jump host.
+
+        // If the jump host failed, the other lines are about the jump host too.
         if let Some(jump) = self.config.jump_host()
             && line_with(&stderr, &PROXY_FAILS).is_some()
         {
@@ -178,12 +181,14 @@ impl Destination {
             let help = format!("try to log in manually: `ssh -v {login}`");
             return cannot_work(host, &problem).details(stderr).help(help);
         }
+
         let known = if status == SSH_FAILED { OF_SSH.as_slice() } else { OF_SUDO.as_slice() };
         for Cause { signs, problem, help } in known {
             if let Some(line) = line_with(&stderr, signs) {
                 return cannot_work(host, problem).detail(line).help(help(&login));
             }
         }
+
         if status == SSH_FAILED {
             return lost_connection(host).details(stderr);
         }

@@ -1,4 +1,4 @@
-//! One login to a host, which carries any number of connections: a master of ssh. It needs neither a shell nor sudo.
+//! An ssh master connection: one login to a host that carries any number of tunnels. It needs neither a shell nor sudo.
 
 use std::fs;
 use std::io;
@@ -19,17 +19,20 @@ use crate::machines::ssh::mux::Control;
 use crate::machines::ssh::shell::{Broken, SSH_FAILED, end_if_it_asks, last_lines};
 use crate::machines::subprocess::{self, Pipe, without_password};
 
-/// Runs its arguments. When its input ends, as it does even if etcdplan is killed, it deletes the folder `$0` and ends
-/// its process group. If `sh` is bash, an exported `TMOUT` would end that wait early.
+/// A shell script that runs its arguments until its stdin closes, which happens even if etcdplan is killed.
+///
+/// It then deletes the directory `$0` and kills its process group. If `sh` is bash, an exported `TMOUT` would end the
+/// wait early.
 const UNTIL_INPUT_ENDS: &str = r#"unset TMOUT; exec 3<&0
 { trap '' HUP; read -r _ <&3; rm -rf -- "$0"; kill -s KILL 0; } &
 exec "$@" </dev/null 3<&-"#;
 
-/// The first value of an option counts, so these go before the others. `INFO` has the reason for a failed forwarding.
+/// The options that make ssh a master. They go first, because ssh uses the first value of an option. Log level `INFO`
+/// shows why a forwarding failed.
 const AS_MASTER: [&str; 4] =
     ["-N", "-oControlMaster=yes", "-oControlPersist=no", "-oLogLevel=INFO"];
 
-/// The files in the folder of a master.
+/// The name of the control socket in a master's directory.
 const SOCKET: &str = "socket";
 const LOG: &str = "log";
 
@@ -48,7 +51,7 @@ pub(in crate::machines::ssh) struct Master {
 #[derive(Debug)]
 enum Owner {
     Etcdplan(OwnMaster),
-    /// The operator has opened it, so its log cannot be read.
+    /// A master that the operator opened, so its log cannot be read.
     Operator {
         ssh_port: u16,
         /// Whether its host allows forwarding, once that is known.
@@ -56,31 +59,32 @@ enum Owner {
     },
 }
 
-/// ssh ends when this is dropped.
+/// A master that etcdplan started. Its ssh process ends when this is dropped.
 #[derive(Debug)]
 struct OwnMaster {
-    /// Has the socket and the log. Only this user may enter it.
+    /// The directory of the socket and the log. Only this user may enter it.
     folder: TempDir,
     _input: Option<ChildStdin>,
 }
 
-/// Why a master gives no connection.
+/// Why a master could not forward a connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::machines::ssh) enum NotForwarded {
     /// Nothing listens on the port.
     Refused,
-    /// sshd does not allow it.
+    /// sshd does not allow forwarding.
     Forbidden,
     /// The host could not connect, for this reason.
     Failed(String),
     /// The master has ended.
     Lost,
-    /// Neither a connection nor a reason has come in time.
+    /// The request timed out.
     Unanswered,
 }
 
 impl Login {
-    /// Uses the operator's master if there is one, and logs in otherwise. The connection closes when the master ends.
+    /// Returns the operator's master for a host if there is one, and otherwise logs in to start one. The returned
+    /// control connection closes when the master ends.
     pub(in crate::machines::ssh) async fn master(
         &self,
         host: &str,
@@ -92,9 +96,11 @@ impl Login {
             let owner = Owner::Operator { ssh_port: to.config.port(), forwards: OnceCell::new() };
             return Ok((Master { socket: socket.to_owned(), owner }, control));
         }
+
         let mut logged = Logged::begin(format!("ssh: log in to `{host}` for tunnels"));
         let (mut ssh, own) = OwnMaster::spawn(&to)
             .map_err(|error| cannot_work(host, "cannot run `ssh`").detail(error))?;
+
         let (socket, asks) = (own.folder.path().join(SOCKET), end_if_it_asks(&ssh));
         let logged_in = async {
             loop {
@@ -109,25 +115,28 @@ impl Login {
             _ = ssh.wait() => Err(Broken::Ended { status: SSH_FAILED, stderr: last_lines(&own.log()) }),
             asks = asks => Err(asks),
         };
+
         logged.end_with(&own.log(), if control.is_ok() { "ok" } else { "failed" });
         let control = control.map_err(|broken| FailedLogin {
             is_rejected: is_rejected(&broken),
             why: to.explain(broken),
         })?;
+
         self.warn_of_unchecked_key(&to);
         Ok((Master { socket, owner: Owner::Etcdplan(own) }, control))
     }
 }
 
 impl Master {
-    /// Waits until sshd serves requests, which any answer shows. No firewall hides a port of the loopback address.
+    /// Waits until sshd answers a forwarding request, with any result. The request is for a loopback port, which no
+    /// firewall hides.
     pub(in crate::machines::ssh) async fn await_session(&self, port: u16) {
         if let Owner::Etcdplan(_) = self.owner {
             drop(timeout(SESSION_TIMEOUT, self.request("127.0.0.1", port)).await);
         }
     }
 
-    /// Connects to a port, as this master's host sees it.
+    /// Opens a connection from the master's host to `host:port`.
     pub(in crate::machines::ssh) async fn forward(
         &self,
         host: &str,
@@ -141,6 +150,7 @@ impl Master {
                     if let Some(stream) = self.request(host, port).await? {
                         return Ok(stream);
                     }
+
                     let logged = last_lines(own.log().get(before..).unwrap_or_default());
                     if let Some(reason) = reason(&logged) {
                         return Err(reason);
@@ -151,6 +161,7 @@ impl Master {
                         forwards.get_or_init(async || true).await;
                         return Ok(stream);
                     }
+
                     // sshd's own port is open for certain.
                     let try_sshd = async || Ok(self.request(host, *ssh_port).await?.is_some());
                     let forwards = *forwards.get_or_try_init(try_sshd).await?;
@@ -158,10 +169,11 @@ impl Master {
                 }
             }
         };
+
         timeout(limit, attempt).await.unwrap_or(Err(NotForwarded::Unanswered))
     }
 
-    /// The lines that a script prints, run as the user who has logged in. An account without a shell prints none.
+    /// Runs a script as the login user, and returns the lines of its stdout. An account without a shell prints none.
     pub(in crate::machines::ssh) async fn output_of(
         &self,
         script: &str,
@@ -172,6 +184,7 @@ impl Master {
         ssh.args(["-F", "/dev/null", "-oProxyCommand=false", "-S"])
             .arg(&self.socket)
             .args(["master", "sh"]);
+
         let mut on_line = |pipe, line| lines.extend((pipe == Pipe::Out).then_some(line));
         subprocess::run(&mut ssh, script, limit, &mut on_line)
             .await
@@ -202,6 +215,7 @@ impl OwnMaster {
         ssh.stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(fs::File::create(folder.path().join(LOG))?);
+
         let mut ssh = without_password(&mut ssh).process_group(0).spawn()?;
         let input = ssh.stdin.take();
         Ok((ssh, Self { folder, _input: input }))
@@ -212,8 +226,10 @@ impl OwnMaster {
     }
 }
 
-/// Reads what a master has logged during a failed forwarding. The lines do not name their connection, and may be about
-/// others too. `None`: they disagree, so only another attempt can tell.
+/// Finds the reason for a failed forwarding in a master's log lines.
+///
+/// The lines do not name their connection, and may be about others too. Returns `None` if they disagree, in which case
+/// the caller must try again.
 fn reason(log: &[String]) -> Option<NotForwarded> {
     let mut reasons = log.iter().filter_map(|line| Some(line.split_once("open failed: ")?.1));
     let first = reasons.next().unwrap_or("ssh gives no reason");

@@ -18,16 +18,16 @@ pub(super) static PASSWORD: Mutex<SudoPassword> = Mutex::const_new(SudoPassword:
 
 #[derive(Debug)]
 pub(super) enum SudoPassword {
-    /// No host has needed it yet.
+    /// No host has needed a password yet.
     Unasked,
-    /// Neither the environment nor the operator has given one.
+    /// Neither the environment nor the operator has given a password.
     Missing,
-    /// There is none, and sudo has asked although the agent was forwarded.
+    /// There is no password, and sudo asked for one although the ssh agent was forwarded.
     Needed,
     Given(Password),
-    /// It was sent to this host, which has not said whether it is right.
+    /// The password was sent to this host, which has not yet accepted or rejected it.
     Unconfirmed(String),
-    /// This host did not accept it. A few wrong passwords lock an account, which all hosts may share.
+    /// This host rejected the password. A few wrong passwords lock an account, which all hosts may share.
     Rejected(String),
 }
 
@@ -44,6 +44,7 @@ impl SudoPassword {
         if matches!(self, Self::Unasked) {
             *self = read(host, terminal.cloned()).await.map_or(Self::Missing, Self::Given);
         }
+
         let asks = cannot_work(host, "sudo asks for a password");
         match self {
             // A second line would be a second attempt, or a command.
@@ -64,7 +65,7 @@ impl SudoPassword {
         }
     }
 
-    /// Records that a host has rejected it, and returns the error.
+    /// Records that a host rejected the password, and returns the error.
     pub(super) fn reject_for(&mut self, host: &str) -> Finding {
         *self = Self::Rejected(host.to_owned());
         rejected(host)
@@ -85,6 +86,7 @@ fn rejected(host: &str) -> Finding {
         .help("run the same command again with the correct password")
 }
 
+/// Reads the password from the environment, or else prompts for it.
 async fn read(host: &str, terminal: Option<Arc<dyn Terminal>>) -> Option<Password> {
     let set = env::var(SUDO_PASSWORD).ok().filter(|set| !set.is_empty());
     let text = if let Some(set) = set {
@@ -94,6 +96,7 @@ async fn read(host: &str, terminal: Option<Arc<dyn Terminal>>) -> Option<Passwor
         // On another thread, so that the lock is renewed meanwhile.
         spawn_blocking(move || terminal?.ask_secret(question.into())).await.ok()??
     };
+
     debug_log::hide(&text);
     (!text.is_empty()).then_some(Password(text))
 }

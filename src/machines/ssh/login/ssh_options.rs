@@ -9,12 +9,14 @@ use tokio::process::Command;
 
 use crate::machines::subprocess::without_password;
 
-/// How long a connection may take, unless the user says. Otherwise a host that is off would cost two minutes.
+/// The default for `ConnectTimeout`. Without it, a host that is off would cost two minutes.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The same behind a jump host or a proxy, which may have a login of its own.
+/// The default for `ConnectTimeout` behind a jump host or a proxy, which may need a login of its own.
 const PROXIED_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The options that always override the user's configuration.
+///
 /// `BatchMode` makes ssh refuse where it would ask, also about a host key. `ControlMaster=no` still uses the user's
 /// master, and never makes one that would end with this process. Only the `ServerAlive` options end the wait for a host
 /// that loses its power during a script.
@@ -27,7 +29,8 @@ const ALWAYS: [&str; 6] = [
     "ServerAliveCountMax=3",
 ];
 
-/// These would keep the shell from running, or from getting its input. An older ssh does not know them.
+/// Overrides for options that would keep the shell from running, or from getting its input. Each is passed only if
+/// `ssh -G` lists it, because an older ssh does not know them.
 const IF_KNOWN: [(&str, &str); 4] = [
     ("remotecommand", "none"),
     ("sessiontype", "default"),
@@ -35,12 +38,13 @@ const IF_KNOWN: [(&str, &str); 4] = [
     ("forkafterauthentication", "no"),
 ];
 
-/// The output of `ssh -G`, which has the defaults too.
+/// A host's effective ssh configuration, including defaults, as `ssh -G` prints it.
 #[derive(Debug)]
 pub(super) struct HostConfig(BTreeMap<String, String>);
 
 impl HostConfig {
-    /// This connects to nothing. If it fails, the login fails in the same way, and says why.
+    /// Runs `ssh -G`, which connects to nothing. A failure is ignored: the login then fails in the same way, and says
+    /// why.
     pub(super) async fn read(arguments: &[String], host: &str) -> Self {
         let mut ssh = Command::new("ssh");
         ssh.args(arguments).args(["-G", "--", host]).stdin(Stdio::null()).kill_on_drop(true);
@@ -77,7 +81,7 @@ impl HostConfig {
         self.get("proxyjump").or_else(|| self.get("proxycommand")?.split(' ').next())
     }
 
-    /// Whether its proxy would lead to another host too.
+    /// Whether the configured jump host or proxy can also be used to reach other hosts.
     pub(super) fn jumps_to_any_host(&self) -> bool {
         let follows_name = self.get("proxycommand").is_some_and(|command| command.contains("%h"));
         self.get("proxyjump").is_some() || follows_name
@@ -97,7 +101,8 @@ impl HostConfig {
         self.get("port").and_then(|port| port.parse().ok()).unwrap_or(22)
     }
 
-    /// The setting that lets any machine pose as the host. Without the configuration, the key counts as unchecked.
+    /// Returns the setting that disables host key checking, if any. If the configuration could not be read, the key
+    /// counts as unchecked.
     pub(super) fn skips_host_key(&self) -> Option<&'static str> {
         // A new key is written to the first file. If that keeps nothing, every key is new.
         let first_file = self.get("userknownhostsfile").and_then(|files| files.split(' ').next());
@@ -114,7 +119,7 @@ impl HostConfig {
         self.get("controlpath").map(Path::new)
     }
 
-    /// Whether the socket of a master is there.
+    /// Whether the control socket of an ssh master exists.
     pub(super) fn has_master(&self) -> bool {
         self.control_path().is_some_and(Path::exists)
     }

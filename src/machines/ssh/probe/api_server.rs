@@ -7,8 +7,8 @@ use crate::config::{ApiServerPod, Key, Mount};
 use crate::evidence::hosts::{ApiServer, HostFacts, ManifestState};
 use crate::machines::ssh::probe::kubelet::{Manifest, flag};
 
-/// The API server among a host's static pods, if it uses the member with these facts and client URLs. The host may also
-/// run an etcd that has nothing to do with Kubernetes.
+/// Finds the API server among a host's static pods, if it uses the member with these facts and client URLs. The host
+/// may also run an etcd that has nothing to do with Kubernetes.
 pub(super) fn find(
     manifests: &[Manifest<'_>],
     facts: &HostFacts,
@@ -17,10 +17,12 @@ pub(super) fn find(
     let own = manifests.iter().filter(|manifest| !manifest.is_managed);
     let pods: Vec<_> = own.filter_map(|it| Some((it, ApiServerPod::read(it.text)?))).collect();
     let (first, ApiServerPod { arguments, mounts }) = pods.first()?;
+
     let etcd_servers = urls(flag(arguments, "etcd-servers")?);
     let bound = flag(arguments, "bind-address").and_then(|text| text.parse::<IpAddr>().ok());
     let address = bound.filter(|it| !it.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
     let port = flag(arguments, "secure-port").and_then(|text| text.parse().ok()).unwrap_or(6443);
+
     let alike = pods.iter().filter(|(manifest, _)| manifest.state == first.state);
     etcd_servers.iter().any(|url| leads_to_member(url, facts, client_urls)).then(|| ApiServer {
         manifests: alike.map(|(manifest, _)| manifest.path.clone()).collect(),
@@ -36,6 +38,7 @@ fn leads_to_member(url: &Url, facts: &HostFacts, client_urls: &[&Url]) -> bool {
     let settings = facts.settings().unwrap_or_default();
     let stored = [Key::named("ETCD_LISTEN_CLIENT_URLS"), Key::ADVERTISE_CLIENT_URLS];
     let stored: Vec<_> = stored.iter().filter_map(|key| Some(urls(settings.get(key)?))).collect();
+
     let host = url.canonical_host();
     let is_here = url.is_localhost()
         || host.split('.').next() == facts.machine.name.split('.').next()

@@ -1,4 +1,4 @@
-//! Asks a host which boot it is in, and what its next one would bring.
+//! Reads a host's boot id, and checks what would start and be mounted after a reboot.
 
 use std::fs;
 
@@ -12,7 +12,7 @@ use crate::machines::ssh::probe::parse::RawProcess;
 use crate::machines::ssh::probe::session::{Answer, Session, question};
 use crate::machines::ssh::script_runner::SshClient;
 
-/// *Not yet*: the host is shutting down.
+/// Reads a host's current boot id. Fails with a "not yet" finding while the host is shutting down.
 pub(in crate::machines::ssh) async fn boot_id(
     ssh: &SshClient,
     host: &str,
@@ -22,11 +22,12 @@ pub(in crate::machines::ssh) async fn boot_id(
     if answer.get("ending").is_some() {
         return Err(Finding::not_yet(code::NOT_BACK, format!("`{host}` is shutting down")));
     }
+
     let id = answer.get("boot").map(|id| BootId(id.to_owned()));
     id.ok_or_else(|| session.cannot_look().detail("it shows no boot id"))
 }
 
-/// The question for [`Inventory::boot_facts`].
+/// Builds the probe command whose output [`Inventory::boot_facts`] parses.
 pub(super) fn next_boot(facts: &HostFacts) -> String {
     let units = match &facts.supervisor {
         Supervisor::Unit(unit) => question("disabled_units", [&unit.name]),
@@ -48,6 +49,7 @@ impl Inventory<'_> {
         let own = self.processes.iter().find(|process| Some(process.pid) == own);
         let is_other = |other: &&RawProcess| own.is_none_or(|own| own.database != other.database);
         let others = self.processes.iter().filter(is_other);
+
         BootFacts {
             disabled_units: answer.all("disabled").map(str::to_owned).collect(),
             volatile_mount: get("volatile"),
@@ -60,8 +62,8 @@ impl Inventory<'_> {
     }
 }
 
-/// Whether this process runs on the machine with that id, perhaps in a container, or in the container with that id.
-/// `boot_id` in `reboot/boot.sh` prints both forms.
+/// Whether a boot id is that of the machine or the container that etcdplan itself runs in. `boot_id` in
+/// `reboot/boot.sh` prints both forms.
 fn is_this_boot(id: &str) -> bool {
     let Ok(kernel) = fs::read_to_string("/proc/sys/kernel/random/boot_id") else { return false };
     let mut words = id.split(' ');

@@ -18,7 +18,7 @@ use engines::RawContainer;
 pub(super) use engines::{Engines, volume_folder};
 pub(in crate::machines::ssh) use template::ComposeTemplate;
 
-/// A member's next container, and those that it has now.
+/// The container that a member's next start would use, and its existing containers.
 #[derive(Clone)]
 pub(super) struct Contained {
     pub facts: Container,
@@ -26,19 +26,19 @@ pub(super) struct Contained {
     existing: Vec<RawContainer>,
 }
 
-/// A container without a unit.
+/// A container that compose or its engine manages, without a systemd unit.
 #[derive(Clone)]
 pub(super) struct StandaloneInstallation {
     pub name: String,
     pub contained: Contained,
     pub stored: Result<Stored, NotUnderstood>,
     pub faults: Vec<NotUnderstood>,
-    /// Its file is a copy of a peer's, which the host has yet to get.
+    /// Whether its compose file is a copy of a peer's that has not been written to the host yet.
     pub is_absent: bool,
     source: Source,
 }
 
-/// Where the settings are.
+/// Where a standalone container's settings are stored.
 #[derive(Clone)]
 enum Source {
     Compose(Compose, Surroundings),
@@ -54,7 +54,8 @@ impl Contained {
         self.existing.iter().any(RawContainer::is_in_use)
     }
 
-    /// Where the existing containers have their data. Their files may have been edited since they were made.
+    /// Returns the host paths of the existing containers' data. Their configuration may have been edited since they
+    /// were created.
     pub(super) fn present_data(&self) -> impl Iterator<Item = String> {
         self.existing
             .iter()
@@ -74,7 +75,7 @@ impl StandaloneInstallation {
         }
     }
 
-    /// The caller decides whether it owns the member's data.
+    /// Describes the container as a supervisor. The caller fills in `owns_data`.
     pub(super) fn supervisor(&self) -> Standalone {
         Standalone {
             name: self.name.clone(),
@@ -95,7 +96,7 @@ impl StandaloneInstallation {
         swarm.or(existing.is_removed_at_stop.then_some(Unsupported::RemovedAtStop))
     }
 
-    /// Why the compose file that the container was made from is not used.
+    /// Returns the reason if the compose file that the container was created from cannot be understood.
     pub(super) fn unread_file(&self, files: &Files) -> Option<NotUnderstood> {
         let Compose { project, service } = self.contained.existing.first()?.compose()?;
         match project.services(files, std::slice::from_ref(&service)) {

@@ -56,7 +56,8 @@ impl Session<'_> {
     }
 }
 
-/// Whether a member's crashes are worth a round trip. One that has been up for longer than a crash counts has none.
+/// Whether a member may have crashed recently, so that its history is worth a round trip. False for a healthy member
+/// that has been up for longer than `CRASH_WINDOW`.
 pub(super) fn may_have_crashed(member: &LiveMember, live: &Observation) -> bool {
     let now = seconds(&live.observed_at).and_then(|now| u64::try_from(now).ok());
     let Some((now, started_at)) = now.zip(member.started_at) else { return true };
@@ -86,8 +87,10 @@ fn questions(supervisor: &Supervisor) -> Vec<(EventSource, String)> {
     questions
 }
 
-/// Replays a unit's journal. `NRestarts` is only an upper bound: it has no times, and it survives a restart that was
-/// requested while systemd waited for `RestartSec`.
+/// Derives the crash history from a unit's journal.
+///
+/// `NRestarts` is only an upper bound: it has no times, and it survives a restart that was requested while systemd
+/// waited for `RestartSec`.
 fn of_unit(unit: &Answer, now: u64) -> CrashHistory {
     let mut history = CrashHistory::default();
     if matches!(unit.get("state"), Some("inactive" | "failed")) {
@@ -134,7 +137,8 @@ fn of_unit(unit: &Answer, now: u64) -> CrashHistory {
     history
 }
 
-/// Replays a container's events. Docker and podman reset the restart count at each requested start.
+/// Derives the crash history from a container's events. Docker and podman reset the restart count at each requested
+/// start.
 fn of_container(container: &Answer, now: u64) -> CrashHistory {
     let mut history = CrashHistory::default();
     if container.get("state") == Some("exited") {
@@ -245,7 +249,7 @@ impl UnitEvent {
 }
 
 impl CrashHistory {
-    /// Ends the current process.
+    /// Records a crash, which ends the uptime of the current process.
     fn add_crash(&mut self, seconds_ago: u64, exit: ExitReason) {
         let started_ago = self.uptime_seconds.take();
         let uptime_seconds = started_ago.map(|started| started.saturating_sub(seconds_ago));

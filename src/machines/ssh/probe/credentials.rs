@@ -22,14 +22,14 @@ pub(in crate::machines::ssh) struct EtcdOnHost {
     paths: Paths,
 }
 
-/// How the paths in the settings are found on the host.
+/// How to translate the paths in etcd's settings into host paths.
 enum Paths {
-    /// As this process sees them, which holds in any container too.
+    /// Through `/proc` of the process with this id, which also works if it is in a container.
     OfProcess(u32),
     OfSupervisor(Box<Supervisor>),
 }
 
-/// A host, as root sees it.
+/// Reads the etcd settings, certificates and keys on one host, as root.
 pub(in crate::machines::ssh) struct CredentialProbe<'a>(Session<'a>);
 
 impl<'a> CredentialProbe<'a> {
@@ -37,7 +37,7 @@ impl<'a> CredentialProbe<'a> {
         Self(Session { ssh, host: host.to_owned() })
     }
 
-    /// The running members whose settings are in flags or variables. This takes one question.
+    /// Lists the running members whose settings are in flags or variables, in one round trip.
     pub(in crate::machines::ssh) async fn running(&self) -> Result<Vec<EtcdOnHost>, Finding> {
         let databases = self.0.recall_one("databases").await?;
         let all = parse::processes(&databases, None).into_iter().map(|process| EtcdOnHost {
@@ -61,7 +61,7 @@ impl<'a> CredentialProbe<'a> {
         Ok(all.collect())
     }
 
-    /// The members that the data and the settings of a member list. Only a few pages of its database are read.
+    /// Reads the member lists in a member's data and settings. Only a few pages of its database are fetched.
     pub(in crate::machines::ssh) async fn stored_members(
         &self,
         etcd: &EtcdOnHost,
@@ -75,6 +75,7 @@ impl<'a> CredentialProbe<'a> {
             answer = others.records("path").pop().unwrap_or_default();
             path = answer.get("path").unwrap_or(&path).to_owned();
         }
+
         let database = self.0.database(&format!("{path}/member"), Wanted::Members).await?;
         Ok(StoredMembers {
             host: self.0.host.clone(),
@@ -84,7 +85,7 @@ impl<'a> CredentialProbe<'a> {
         })
     }
 
-    /// The certificates that a member's settings name, and those beside them.
+    /// Reads the certificates that a member's settings name, and the others in the same directories.
     pub(in crate::machines::ssh) async fn certificates(
         &self,
         etcd: &EtcdOnHost,
@@ -111,12 +112,13 @@ impl<'a> CredentialProbe<'a> {
             );
             return Err(Finding::error(code::NO_CERTIFICATE, message));
         }
+
         Ok(answer.bytes("text").unwrap_or_default())
     }
 }
 
 impl EtcdOnHost {
-    /// A member that is yet to get these settings.
+    /// Describes a member that is not installed yet, and will get these settings.
     pub(in crate::machines::ssh) fn planned(settings: Values) -> Self {
         Self { settings, paths: Paths::OfSupervisor(Box::default()) }
     }
@@ -129,7 +131,7 @@ impl EtcdOnHost {
         advertised_client_urls(&self.settings)
     }
 
-    /// A path from [`CredentialProbe::certificates`], as people know it.
+    /// Strips `/proc/PID/root` from a path of [`CredentialProbe::certificates`], for display.
     pub(in crate::machines::ssh) fn shown<'p>(&self, path: &'p str) -> &'p str {
         let Paths::OfProcess(pid) = self.paths else { return path };
         path.strip_prefix(&format!("/proc/{pid}/root")).unwrap_or(path)
@@ -146,7 +148,7 @@ impl EtcdOnHost {
     }
 }
 
-/// Where kubeadm keeps the files, for a host that has no manifest yet.
+/// Returns settings with kubeadm's certificate paths, for a host that has no manifest yet.
 pub(in crate::machines::ssh) fn kubeadm_certificates() -> Values {
     let files = [
         ("ETCD_TRUSTED_CA_FILE", "ca.crt"),

@@ -9,14 +9,15 @@ use crate::machines::ssh::probe::session::{Answer, Session, question};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::storage::{DatabaseExcerpt, DatabaseReader, Wanted};
 
-/// Each round goes one level down, and a damaged tree may have cycles.
+/// The most round trips for one read. Each descends one level of the B+tree, and a damaged tree may have cycles.
 const ROUNDS: usize = 12;
 
-/// A damaged page may claim any number of children.
+/// The most byte ranges fetched in one round trip. A damaged page may claim any number of children.
 const RANGES_IN_A_ROUND: usize = 64;
 
 impl Session<'_> {
-    /// `None`: the database is missing or empty.
+    /// Fetches the database pages that `wanted` needs. Returns `None` if the database is missing or empty, or its pages
+    /// cannot be stored.
     pub(super) async fn database(
         &self,
         member_dir: &str,
@@ -25,6 +26,7 @@ impl Session<'_> {
         let header = question("database_header", [member_dir]);
         let first = self.ask_one(header.clone()).await?;
         let Some(mut database) = excerpt(&first) else { return Ok(None) };
+
         let file = format!("{member_dir}/snap/db");
         for _ in 0..ROUNDS {
             let mut by_length = BTreeMap::<u64, Vec<u64>>::new();
@@ -34,20 +36,24 @@ impl Session<'_> {
             if by_length.is_empty() {
                 break;
             }
+
             let asked = by_length.into_iter().map(|(length, offsets)| {
                 let numbers = [length].into_iter().chain(offsets).map(|it| it.to_string());
                 question("excerpt", [file.clone()].into_iter().chain(numbers))
             });
             let mut answers = self.ask(&asked.chain([header.clone()]).collect::<Vec<_>>()).await?;
+
             // etcd reuses pages once it has written another header.
             database.has_changed |= answers.pop().is_none_or(|now| now.0 != first.0);
             if answers.iter().any(|pages| add_pages(&mut database, pages).is_none()) {
                 return Ok(None);
             }
         }
+
         Ok(Some(database))
     }
 
+    /// Finds other copies of this member's data on the host whose last write is not found in the data in use.
     pub(super) async fn unused_data(
         &self,
         own: &DataDirectory,
@@ -58,6 +64,7 @@ impl Session<'_> {
             if data.owner.is_none() || data.owner != own.owner {
                 continue;
             }
+
             let database = self.database(&data.path, Wanted::History).await?;
             let Some(last) = database.and_then(|it| it.last_write()) else { continue };
             let database = self.database(&member, Wanted::Write(&last)).await?;
@@ -67,10 +74,12 @@ impl Session<'_> {
                 // If a log still has its first entry, so has every earlier copy of it.
                 None => own.first_entry.is_some() && own.first_entry != data.first_entry,
             };
+
             let idle_seconds = record.get("idle").and_then(|seconds| seconds.parse().ok());
             let (path, revision) = (data.path, last.revision());
             found.push(UnusedData { path, revision, idle_seconds, has_other_history });
         }
+
         Ok(found)
     }
 }
@@ -82,12 +91,13 @@ impl DatabaseReader for SshClient {
     }
 }
 
-/// By the answer to `database_header`.
+/// Whether the answer to `database_header` shows a damaged database.
 pub(super) fn is_damaged(header: &Answer) -> bool {
     excerpt(header).is_some_and(|database| database.is_damaged())
 }
 
-/// `None`: there is no database, or this machine has no place for its pages.
+/// Starts an excerpt from the answer to `database_header`. Returns `None` if there is no database, or if its pages
+/// cannot be stored on this machine.
 fn excerpt(header: &Answer) -> Option<DatabaseExcerpt> {
     let size = header.get("size")?.parse().ok().filter(|size| *size > 0)?;
     let mut database = DatabaseExcerpt::new(size).ok()?;

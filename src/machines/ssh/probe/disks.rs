@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::evidence::hosts::{FileSystem, HostFacts, ListedMount};
 use crate::machines::ssh::probe::session::{Answer, question};
 
-/// ext4 counts up to this much as free, but keeps it even from root.
+/// The most space that ext4 reports as free, but withholds even from root.
 const WITHHELD_KIB: u64 = 16 << 10;
 
-/// The plan is not known yet, so this asks about every file that a setting could be written to.
+/// Builds the probe command for the file systems that steps may write to. The plan is not known yet, so it covers every
+/// file that a setting could be written to.
 pub(super) fn of_written_paths(facts: &HostFacts) -> String {
     let places = facts.stored.iter().flat_map(|stored| {
         stored
@@ -38,6 +39,7 @@ pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
         let [block, blocks, free, available, inodes, free_inodes] = numbers[..] else {
             return None;
         };
+
         // btrfs has no fixed number of inodes.
         let lacks_inodes = inodes > 0 && free_inodes == 0;
         let kib = |count: u64| if lacks_inodes { 0 } else { count.saturating_mul(block) / 1024 };
@@ -52,6 +54,7 @@ pub(super) fn file_systems(answer: &Answer) -> BTreeMap<String, FileSystem> {
         };
         Some((record.get("path")?.to_owned(), found))
     };
+
     answer.parse("path", read).into_iter().collect()
 }
 

@@ -12,7 +12,7 @@ use crate::machines::ssh::probe::{Target, api_server, kubelet, originals};
 const FORCE_NEW_CLUSTER: Key = Key::named("ETCD_FORCE_NEW_CLUSTER");
 
 impl Inventory<'_> {
-    /// All facts except readiness, which depends on the settings that the member will get.
+    /// Builds all facts about a member's host except readiness, which depends on the settings that the member will get.
     pub(super) fn facts(&self, target: &Target, found: &FoundMember) -> HostFacts {
         let mut facts = HostFacts {
             machine: self.machine.clone(),
@@ -22,13 +22,16 @@ impl Inventory<'_> {
             awaits_kubeadm: self.awaits_kubeadm,
             ..HostFacts::default()
         };
+
         let Some(data) = self.directories.get(&found.directories) else { return facts };
         facts.data = data.data.clone();
         facts.data.is_guess = found.is_guess;
+
         let (own, process) = (found.installation.as_ref(), self.process_on(data));
         if let Some(own) = own {
             self.add_installation(&mut facts, own, data, target);
         }
+
         let is_rootless = |other: &RawProcess| {
             other.is_contained
                 && other.cgroups.contains("/user.slice/")
@@ -39,6 +42,7 @@ impl Inventory<'_> {
         {
             facts.unsupported = Some(Unsupported::Rootless);
         }
+
         let others = self
             .installations
             .iter()
@@ -57,6 +61,7 @@ impl Inventory<'_> {
                 _ => {}
             }
         }
+
         let wanted = self.wanted(target, own, &facts);
         facts.process = process.map(|process| RunningEtcd {
             pid: process.pid,
@@ -64,18 +69,22 @@ impl Inventory<'_> {
             has_deleted_database: process.has_deleted_database,
             is_supervised: own.is_some_and(|own| own.supervises(process)),
         });
+
         let mut client_urls: Vec<_> = target.entry.iter().flat_map(|it| &it.client_urls).collect();
         client_urls.extend(target.member.iter().flat_map(|member| &member.client_urls));
         let manifests = kubelet::manifests(&self.kubelets, &self.files);
         facts.api_server = api_server::find(&manifests, &facts, &client_urls);
+
         if facts.stored.is_some() {
             let file = self.originals_of(&facts);
             facts.originals = file.pending(&originals::stored_values(own), facts.running());
         }
+
         redact(&mut facts, &wanted);
         facts
     }
 
+    /// Adds the facts about the member's unit, pod or container: its stored settings, and whether it owns the data.
     fn add_installation(
         &self,
         facts: &mut HostFacts,
@@ -90,6 +99,7 @@ impl Inventory<'_> {
         {
             facts.data.path = stored.data;
         }
+
         let runs_another = self.runs_another(own, data);
         let has_other_data = own.is_understood()
             && !is_its_data
@@ -100,6 +110,7 @@ impl Inventory<'_> {
                 .any(|directory| directory.data.owner.is_some());
         facts.supervisor_runs_other_data = runs_another || (has_other_data && own.is_in_use());
         facts.has_other_data = has_other_data;
+
         facts.supervisor = own.supervisor();
         let has_process = self.process_on(data).is_some_and(|process| own.has(process));
         let owns_data = has_process
@@ -117,11 +128,13 @@ impl Inventory<'_> {
             }
             Supervisor::Unknown => {}
         }
+
         match own.stored() {
             Some(Ok(stored)) => facts.stored = Some(stored.clone()),
             Some(Err(why)) => facts.not_understood = Some(why.clone()),
             None => {}
         }
+
         match (own, &mut facts.stored) {
             (Installation::Pod { state: ManifestState::Absent, .. }, Some(stored)) => {
                 stored.settings.retain(|key, _| *key == Key::CONFIG_FILE);
@@ -142,6 +155,7 @@ impl Inventory<'_> {
             }
             _ => {}
         }
+
         let forced =
             facts.stored.as_ref().and_then(|stored| stored.settings.get(&FORCE_NEW_CLUSTER));
         let is_forced = |value: &str| {
@@ -151,8 +165,8 @@ impl Inventory<'_> {
             forced.filter(|setting| is_forced(&setting.value)).map(|setting| setting.file.clone());
     }
 
-    /// The settings of a running process. `None`: they are unknown. etcd reads its configuration file only at its
-    /// start, so the file shows them only if it is older than the process.
+    /// Returns the settings of a running process, or `None` if they are unknown. etcd reads its configuration file only
+    /// at startup, so the file counts only if it is older than the process.
     fn running(
         &self,
         process: &RawProcess,
@@ -164,6 +178,7 @@ impl Inventory<'_> {
         // A variable may only carry flags or their values, such as `ETCD_OPTS`.
         let is_stored = |key: &Key| stored.is_some_and(|stored| stored.settings.contains_key(key));
         values.retain(|key, _| key.is_known() || is_wanted(key) || is_stored(key));
+
         let Some(configuration) = values.get(&Key::CONFIG_FILE) else { return Some(values) };
         let stored =
             stored.filter(|stored| stored.get(&Key::CONFIG_FILE) == Some(configuration))?;
@@ -182,11 +197,13 @@ fn redact(facts: &mut HostFacts, wanted: &Values) {
             || wanted.contains_key(key)
             || [Key::IMAGE, Key::STARTUP_FAILURES].contains(key)
     };
+
     for (key, value) in wanted {
         if secret_values::is_secret(key.as_str(), value) {
             debug_log::hide(value);
         }
     }
+
     let kubespray_file = facts.kubespray_file();
     if let Some(stored) = &mut facts.stored {
         for (key, setting) in &stored.settings {
@@ -202,11 +219,13 @@ fn redact(facts: &mut HostFacts, wanted: &Values) {
                 facts.other_variables.insert(key.clone(), value);
             }
         }
+
         stored.settings.retain(|key, _| matters(key));
         for (key, setting) in &mut stored.settings {
             setting.value = secret_values::redacted(key, &setting.value, wanted);
         }
     }
+
     for (key, value) in facts.process.iter_mut().flat_map(|process| &mut process.settings).flatten()
     {
         *value = secret_values::redacted(key, value, wanted);

@@ -21,12 +21,14 @@ pub(super) struct FoundMember {
     pub directories: Directories,
     /// Whether the directories are only the default, because nothing names them.
     pub is_guess: bool,
-    /// Another directory with the member's data, as in a copy of its compose project, if nothing shows which is in use.
+    /// A second directory with the member's data, if nothing shows which of the two is in use. Copying a compose
+    /// project can cause this.
     rival: Option<String>,
 }
 
 impl FoundMember {
-    /// A start or a recovery on an old copy would lose writes.
+    /// Fails if it is unclear which of two copies of the data is in use. A start or a recovery on the old copy would
+    /// lose writes.
     pub(super) fn unambiguous(self, host: &str) -> Result<Self, Finding> {
         let Some(rival) = &self.rival else { return Ok(self) };
         Err(Finding::error(
@@ -50,7 +52,7 @@ impl Inventory<'_> {
         all.map(|found| target.directories_or(found)).collect()
     }
 
-    /// Where a process has its data, by the paths of the host.
+    /// Returns a process's data and WAL directories as host paths.
     fn directories_of(&self, process: &RawProcess) -> Option<Directories> {
         let wal = process.settings().remove(&Key::WAL_DIR);
         let on_host = |path: &str| self.engines.host_path(process, path);
@@ -69,6 +71,7 @@ impl Inventory<'_> {
         let own = seen.filter(|(_, directory)| {
             directory.data.owner.is_some_and(|owner| target.owners.contains(&owner.member))
         });
+
         let rank = |directory: &RawDirectory| {
             let is_mounted = self.installations.iter().any(|own| self.has_mounted(own, directory));
             (
@@ -82,6 +85,7 @@ impl Inventory<'_> {
         let rival = own.and_then(|(_, best)| {
             copies.find(|copy| rank(copy) == rank(best) && copy.database != best.database)
         });
+
         let installation = match &target.supervisor {
             Some(name) => self.installations.iter().find(|candidate| candidate.is_called(name)),
             None => match own {
@@ -92,6 +96,7 @@ impl Inventory<'_> {
                 None => self.likeliest(target, peer),
             },
         };
+
         let stored =
             installation.filter(|own| own.is_understood()).and_then(|own| own.directories().pop());
         // If no WAL has the id of the member, only the running process shows where a wrapper keeps the data.
@@ -102,6 +107,7 @@ impl Inventory<'_> {
             self.directories.get(paths).is_some_and(|data| self.process_on(data).is_some())
         };
         let running = running.and_then(|process| self.directories_of(process)).filter(is_open);
+
         let found = own.map(|(directories, _)| directories.clone()).or(stored).or(running);
         FoundMember {
             rival: rival
@@ -115,12 +121,12 @@ impl Inventory<'_> {
         }
     }
 
-    /// Whether the settings of an installation lead to this data.
+    /// Whether an installation's settings point to this data directory.
     pub(super) fn leads_to(&self, installation: &Installation, data: &RawDirectory) -> bool {
         self.has_any(&installation.directories(), data)
     }
 
-    /// Whether its existing container has this data, whatever its files say by now.
+    /// Whether an installation's existing container uses this data, even if its files have been edited since.
     pub(super) fn has_mounted(&self, installation: &Installation, data: &RawDirectory) -> bool {
         self.has_any(&installation.present_directories(), data)
     }
@@ -131,7 +137,7 @@ impl Inventory<'_> {
         })
     }
 
-    /// Whether a unit has a process on other data.
+    /// Whether an installation has a process that runs on different data.
     pub(super) fn runs_another(&self, installation: &Installation, data: &RawDirectory) -> bool {
         self.processes.iter().any(|process| installation.has(process) && !self.uses(process, data))
     }
@@ -145,6 +151,7 @@ impl Inventory<'_> {
                 && candidate.is_for_etcd()
                 && !candidate.is_understood()
         };
+
         let names = |directory: &RawDirectory| {
             installation.names(&directory.data.path)
                 || installation.names(&directory.data.real_path)
@@ -153,11 +160,13 @@ impl Inventory<'_> {
             directory.data.owner.is_some() && directory.data.real_path != data.data.real_path
         });
         let names_another = others.into_iter().any(names);
+
         let is_alone = self.installations.iter().filter(is_wrapper).count() == 1;
         let is_explained = |other: &Installation| {
             other.contained().is_some()
                 && (self.has_mounted(other, data) || self.leads_to(other, data))
         };
+
         is_wrapper(&installation)
             && !self.installations.iter().any(is_explained)
             && !self.runs_another(installation, data)
@@ -165,13 +174,14 @@ impl Inventory<'_> {
             && (names(data) || is_alone)
     }
 
-    /// Whether a container has the client URLs of the target's member. If the host cannot see its data, only they show
-    /// whose it is.
+    /// Whether a container advertises the client URLs of the target's member. If its data is not visible from the host,
+    /// only those URLs identify the member.
     pub(super) fn advertises(&self, installation: &Installation, target: &Target) -> bool {
         let Some(member) = &target.member else { return false };
         if installation.contained().is_none() || installation.is_absent() {
             return false;
         }
+
         let running = self.processes.iter().filter(|process| installation.has(process));
         let stored = installation.settings().filter(|_| installation.is_in_use());
         running
@@ -180,6 +190,7 @@ impl Inventory<'_> {
             .any(|values| urls(&values, &Key::ADVERTISE_CLIENT_URLS) == member.client_urls)
     }
 
+    /// Finds the installation that runs etcd on this data, or is most likely to.
     fn supervisor_of(&self, data: &RawDirectory) -> Option<&Installation> {
         let process = self.process_on(data);
         let has_process =
@@ -190,6 +201,7 @@ impl Inventory<'_> {
                 || (candidate.is_for_etcd()
                     && (self.leads_to(candidate, data) || self.hides(candidate, data)))
         };
+
         self.installations.iter().filter(may_be).min_by_key(|candidate| {
             // Prefer a pod to a unit that a package has left, and a manifest to a backup copy with a longer name.
             let is_unit = matches!(candidate, Installation::Unit { .. });
@@ -203,10 +215,12 @@ impl Inventory<'_> {
         })
     }
 
+    /// Guesses the target's installation without its data, from names, client URLs and the supervisor of a peer.
     fn likeliest(&self, target: &Target, peer: Option<&Supervisor>) -> Option<&Installation> {
         let peers_name = peer.and_then(Supervisor::name);
         let name = target.entry.as_ref().map(|entry| &*entry.name);
-        // Applications bring an etcd of their own in their compose files, so a container needs a closer likeness.
+
+        // Applications bundle their own etcd in their compose files, so a container must match more closely.
         let is_meant = |candidate: &Installation| match (candidate, candidate.member_name()) {
             (Installation::Container(own), None) => {
                 peer.is_none()
@@ -221,6 +235,7 @@ impl Inventory<'_> {
                 || self.advertises(candidate, target)
                 || peers_name.is_some_and(|name| candidate.is_called(name))
         };
+
         self.installations.iter().filter(may_be).min_by_key(|candidate| {
             let (is_pod, is_absent) =
                 (matches!(candidate, Installation::Pod { .. }), candidate.is_absent());

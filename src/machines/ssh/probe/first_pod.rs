@@ -17,7 +17,8 @@ impl Inventory<'_> {
             && !self.installations.iter().any(Installation::is_for_etcd)
     }
 
-    /// A manifest with the host's image of this version, or else its newest. `None`: there is no such image.
+    /// Builds a manifest with the host's etcd image of this version, or its newest if no version is given. Returns
+    /// `None` if the image or the kubelet's manifest directory is not found.
     pub(super) async fn first_pod(
         &self,
         version: Option<Version>,
@@ -32,6 +33,7 @@ impl Inventory<'_> {
                 && version.is_none_or(|wanted| has == Some(wanted))
         };
         let image = images.iter().filter(is_etcd).max_by_key(|image| image_version(image));
+
         let folder = kubelet::folder(&self.kubelets, &self.files);
         Ok(image.zip(folder).map(|(image, folder)| Template::Pod {
             manifest: format!("{folder}/etcd.yaml"),

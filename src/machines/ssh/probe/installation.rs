@@ -6,11 +6,11 @@ use crate::machines::ssh::probe::containers::{ComposeTemplate, Contained, Standa
 use crate::machines::ssh::probe::parse::{Directories, RawProcess, UnitState};
 use crate::plan::host_settings::{data_dir, wal_dir};
 
-/// A peer's file, for a host that has none. It may hold secrets.
+/// A pod manifest or compose file for a host that has none, usually copied from a peer. It may hold secrets.
 #[derive(Clone)]
 pub(in crate::machines::ssh) enum Template {
     Pod {
-        /// Its path.
+        /// The path of the manifest.
         manifest: String,
         text: String,
     },
@@ -23,11 +23,12 @@ impl Template {
     }
 }
 
+/// A systemd unit, static pod or container that may run etcd.
 #[derive(Clone)]
 pub(super) enum Installation {
     Unit {
         state: UnitState,
-        /// `None`: the unit is masked.
+        /// The parsed unit files, or `None` if the unit is masked.
         service: Option<Box<Service>>,
         lacks_program: bool,
         container: Option<Box<Contained>>,
@@ -36,7 +37,7 @@ pub(super) enum Installation {
         manifest: String,
         text: String,
         state: ManifestState,
-        /// Whether another program writes the manifest anew.
+        /// Whether another program, such as k3s or RKE2, rewrites the manifest.
         is_managed: bool,
         pod: Pod,
     },
@@ -73,7 +74,7 @@ impl Installation {
         })
     }
 
-    /// The name of the unit, or the path of the manifest.
+    /// The name of the unit or container, or the path of the manifest.
     pub(super) fn name(&self) -> &str {
         match self {
             Self::Unit { state, .. } => state.names.first().map_or("", String::as_str),
@@ -82,7 +83,7 @@ impl Installation {
         }
     }
 
-    /// Whether it is this unit or manifest.
+    /// Whether the installation has this name. A unit also matches by an alias, or without `.service`.
     pub(super) fn is_called(&self, name: &str) -> bool {
         match self {
             Self::Unit { state, .. } => {
@@ -92,7 +93,7 @@ impl Installation {
         }
     }
 
-    /// The stored settings. `None`: the unit is masked.
+    /// Returns the stored settings, or why they are not understood. Returns `None` for a masked unit.
     pub(super) fn stored(&self) -> Option<Result<&Stored, &NotUnderstood>> {
         match self {
             Self::Unit { service, .. } => {
@@ -103,7 +104,7 @@ impl Installation {
         }
     }
 
-    /// The same, if they are understood.
+    /// Returns the stored settings, if they are understood.
     pub(super) fn settings(&self) -> Option<&Stored> {
         self.stored()?.ok()
     }
@@ -124,7 +125,7 @@ impl Installation {
         service.named_paths.iter().any(|named| Key::DATA_DIR.is_same(Some(named), Some(path)))
     }
 
-    /// Whether it starts etcd, now or at boot.
+    /// Whether the installation starts etcd, now or at boot.
     pub(super) fn is_in_use(&self) -> bool {
         match self {
             Self::Unit { state, .. } if state.is_in_use => true,
@@ -135,19 +136,22 @@ impl Installation {
         }
     }
 
-    /// Whether this unit runs the process. Being in the unit's cgroup is not enough: an etcd that was started from
-    /// a login shell or by cron is in the cgroup of sshd or cron.
+    /// Whether this unit or container runs the process. Being in the unit's cgroup is not enough: an etcd that was
+    /// started from a login shell or by cron is in the cgroup of sshd or cron.
     pub(super) fn has(&self, process: &RawProcess) -> bool {
         if self.contained().is_some_and(|container| container.has(process)) {
             return true;
         }
+
         let Self::Unit { state, .. } = self else { return false };
         process.unit.as_ref().is_some_and(|unit| state.names.contains(unit))
             && (state.main_pid == Some(process.pid) || self.is_for_etcd())
     }
 
-    /// The same for the process that has its data open. No cgroup names a manifest, and a wrapper may run etcd in a
-    /// container, outside of its unit.
+    /// Whether this installation runs a process that is known to have its data open.
+    ///
+    /// This is less strict than `has`: no cgroup names a manifest, and a wrapper may run etcd in a container, outside
+    /// of its unit.
     pub(super) fn supervises(&self, process: &RawProcess) -> bool {
         match self {
             Self::Unit { .. } => {
@@ -158,7 +162,7 @@ impl Installation {
         }
     }
 
-    /// Whether it is meant to run a member, and not a backup or a proxy.
+    /// Whether the installation is meant to run a member, rather than a backup or a proxy.
     pub(super) fn is_for_etcd(&self) -> bool {
         match self {
             Self::Unit { service, .. } => {
@@ -172,7 +176,8 @@ impl Installation {
         }
     }
 
-    /// Where its settings put the data. If they are not understood, each volume may have it.
+    /// Returns the data and WAL directories that the settings name. If the settings are not understood, returns each
+    /// mount as a candidate.
     pub(super) fn directories(&self) -> Vec<Directories> {
         let supervisor = self.supervisor();
         let Some(stored) = self.settings() else {
@@ -181,12 +186,13 @@ impl Installation {
                 .map(|mount| Directories { data: mount.host.clone(), wal: None })
                 .collect();
         };
+
         let values = stored.values();
         let wal = wal_dir(&values, &supervisor);
         Vec::from_iter(data_dir(&values, &supervisor).map(|data| Directories { data, wal }))
     }
 
-    /// Where its existing container has the data, which may differ from the next one's.
+    /// Returns the data directories of the existing containers, which may differ from those of a recreated one.
     pub(super) fn present_directories(&self) -> Vec<Directories> {
         let present = self.contained().into_iter().flat_map(Contained::present_data);
         present.map(|data| Directories { data, wal: None }).collect()
@@ -200,7 +206,7 @@ impl Installation {
         }
     }
 
-    /// Whether it is a copy of a peer's file, which the host has yet to get.
+    /// Whether the installation is only a template that has not been written to the host yet.
     pub(super) fn is_absent(&self) -> bool {
         match self {
             Self::Unit { .. } => false,
@@ -209,7 +215,7 @@ impl Installation {
         }
     }
 
-    /// Its file, for a peer to inherit.
+    /// Returns the manifest or compose file as a template for other hosts. A unit has none.
     pub(super) fn template(&self, files: &Files) -> Option<Template> {
         match self {
             Self::Unit { .. } => None,
@@ -220,13 +226,15 @@ impl Installation {
         }
     }
 
-    /// Whether it is a link to the file of a masked unit. Debian's `etcd2.service` stays when `etcd.service` is masked.
+    /// Whether this unit is a symlink to a masked unit's file. Debian's `etcd2.service` stays when `etcd.service` is
+    /// masked.
     pub(super) fn is_alias_of_masked(&self, units: &[UnitState], files: &Files) -> bool {
         let Self::Unit { state, service: Some(service), .. } = self else { return false };
         let file = service.files.first().and_then(|path| files.get(path));
         let target = file.as_ref().and_then(|file| file.real_path.rsplit('/').next());
         let is_target =
             |unit: &UnitState| unit.names.iter().any(|name| Some(name.as_str()) == target);
+
         state.main_pid.is_none_or(|pid| pid == 0)
             && !is_target(state)
             && units.iter().any(|unit| unit.is_masked && is_target(unit))
@@ -282,7 +290,7 @@ impl Installation {
         }
     }
 
-    /// The edits that write these settings into its files.
+    /// Computes the edits that write these settings into the installation's files.
     pub(super) fn edit(
         &self,
         manager: &Manager,

@@ -1,4 +1,4 @@
-//! All that runs etcd on one host, or could: its processes, units, manifests and data directories.
+//! The inventory of everything that runs etcd on one host, or could: processes, units, manifests and data directories.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,10 +16,10 @@ use crate::machines::ssh::probe::parse::{self, Directories, RawDirectory, RawPro
 use crate::machines::ssh::probe::session::{Answer, Session, question};
 use crate::topology::MemberSpec;
 
-/// A file may name further files to fetch. This limits the length of such a chain.
+/// The most rounds of fetching files. Each fetched file may name further ones.
 const MAX_ROUNDS: usize = 10;
 
-/// The questions of the first trip.
+/// The questions of the first round trip to a host.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Topic {
     Lacking,
@@ -41,18 +41,18 @@ pub(super) struct Inventory<'a> {
     pub time: Option<i64>,
     pub lacking: LackingTools,
     pub has_io_log: bool,
-    /// See `HostFacts::resolved`.
+    /// The host's own addresses for each host name in a member's URLs. See `HostFacts::resolved`.
     pub resolved: BTreeMap<String, BTreeSet<String>>,
     pub manager: Manager,
     pub listeners: Vec<Listener>,
     pub processes: Vec<RawProcess>,
     /// The command line of each kubelet that runs.
     pub kubelets: Vec<Vec<String>>,
-    /// See `HostFacts::awaits_kubeadm`.
+    /// Whether the host has yet to be joined by kubeadm. See `HostFacts::awaits_kubeadm`.
     pub awaits_kubeadm: bool,
     pub engines: Engines,
     pub files: Files,
-    /// The files of originals, by name.
+    /// The host's files of saved original settings, by file name.
     pub originals: Answer,
     pub installations: Vec<Installation>,
     pub directories: BTreeMap<Directories, RawDirectory>,
@@ -78,21 +78,25 @@ impl<'a> Inventory<'a> {
         let answers = session
             .recall_named(questions.map(|(topic, question)| (topic, question.to_owned())).into())
             .await?;
+
         let (machine, environment) = (answers.to(&Topic::Machine), answers.to(&Topic::Environment));
         let get = |name| machine.get(name).unwrap_or_default();
         let lacking = lacking_tools(&session.host, answers.to(&Topic::Lacking))?;
         if machine.get("systemd").is_some() && environment.0.is_empty() {
             return Err(session.cannot_look().detail("`systemctl` does not answer"));
         }
+
         let now = parse::clock(get("time"));
         let booted = now.zip(parse::milliseconds(get("uptime"))).map(|(now, uptime)| now - uptime);
         let processes = parse::processes(answers.to(&Topic::Databases), booted);
+
         let mut names: BTreeSet<&str> = parse::unit_names(answers.to(&Topic::UnitFiles)).collect();
         names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
         names.extend(given);
         let units = session
             .recall(&Vec::from_iter((!names.is_empty()).then(|| question("units", names))))
             .await?;
+
         let mut inventory = Self {
             session,
             machine: HostIdentity {
@@ -125,6 +129,7 @@ impl<'a> Inventory<'a> {
             resolved: BTreeMap::new(),
             templates: Vec::new(),
         };
+
         inventory.read_installations().await?;
         Ok(inventory)
     }
@@ -133,7 +138,7 @@ impl<'a> Inventory<'a> {
     pub(super) async fn add_template(&mut self, template: Template) -> Result<(), Finding> {
         self.templates.push(template.clone());
         if let Template::Compose(compose) = template {
-            // This fetches what the host has in its place.
+            // First fetch any file that the host already has at the template's path.
             self.read_installations().await?;
             compose.stand_in(&mut self.files);
         }
@@ -153,6 +158,7 @@ impl<'a> Inventory<'a> {
             question("directory", [&paths.data, paths.wal.as_deref().unwrap_or_default()])
         });
         let answers = self.session.recall(&questions.collect::<Vec<_>>()).await?;
+
         for (directories, answer) in new.into_iter().zip(answers) {
             let found = parse::directory(&answer, &directories.data, directories.wal.as_deref());
             self.directories.insert(directories, found);
@@ -172,6 +178,7 @@ impl<'a> Inventory<'a> {
         let names: BTreeSet<_> = urls.map(Url::canonical_host).collect();
         let questions = Vec::from_iter((!names.is_empty()).then(|| question("resolve", &names)));
         let answer = self.session.ask(&questions).await?.pop().unwrap_or_default();
+
         for name in names {
             let here = live.addresses.get(&name).into_iter().flatten().map(String::as_str);
             let is_own = |address: &&str| {
@@ -191,7 +198,7 @@ impl<'a> Inventory<'a> {
         })
     }
 
-    /// Only its path shows where a deleted database was.
+    /// Whether a process has this directory's database open. A deleted database can only be matched by its path.
     pub(super) fn uses(&self, process: &RawProcess, directory: &RawDirectory) -> bool {
         if process.has_deleted_database {
             let path = self.engines.host_path(process, &process.data_dir);
@@ -237,11 +244,13 @@ impl<'a> Inventory<'a> {
                 own.read_working_dir(&self.session).await?;
             }
             self.installations = installations;
+
             let has_new_volumes = self.read_volumes().await?;
             let lacking = self.files.take_lacking();
             if lacking.is_empty() && !has_new_volumes {
                 break;
             }
+
             let questions: Vec<_> =
                 lacking.iter().map(|pattern| format!("files {}", shell_pattern(pattern))).collect();
             for (pattern, answer) in lacking.into_iter().zip(self.session.recall(&questions).await?)
@@ -253,7 +262,8 @@ impl<'a> Inventory<'a> {
     }
 }
 
-/// Without the probe's own tools, its other answers would be wrong.
+/// Parses which tools a host lacks. Fails if the probe itself needs one of them, because its other answers would be
+/// wrong.
 fn lacking_tools(host: &str, answer: &Answer) -> Result<LackingTools, Finding> {
     let tools = |work| answer.all(work).map(str::to_owned).collect::<Vec<_>>();
     let lacking =
@@ -264,7 +274,7 @@ fn lacking_tools(host: &str, answer: &Answer) -> Result<LackingTools, Finding> {
     Err(LackingTools::refusal(host, &[tools("probe"), lacking.steps].concat()))
 }
 
-/// A pattern as one word for the shell, in which only its wildcards have a meaning.
+/// Quotes a glob pattern as one shell word, leaving only its wildcards unquoted.
 fn shell_pattern(pattern: &str) -> String {
     let (mut word, mut literal, mut characters) = (String::new(), String::new(), pattern.chars());
     let mut is_in_brackets = false;
@@ -279,6 +289,7 @@ fn shell_pattern(pattern: &str) -> String {
             literal.extend(if character == '\\' { characters.next() } else { Some(character) });
         }
     }
+
     word + &quote(&literal)
 }
 

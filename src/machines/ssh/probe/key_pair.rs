@@ -1,11 +1,12 @@
-//! Whether a certificate was issued for a key. The host tells only the key's public half.
+//! Checks whether a certificate was issued for a key. The host sends only the key's public half.
 
 use x509_parser::pem::Pem;
 use x509_parser::public_key::PublicKey;
 
 use crate::machines::ssh::probe::session::Answer;
 
-/// Compares the answers to `readable` and `public_key`. `None`: one of the two could not be read.
+/// Whether a certificate matches a key, given the answers to `readable` and `public_key`. Returns `None` if either
+/// could not be read.
 pub(super) fn matches(certificate: &Answer, key: &Answer) -> Option<bool> {
     let number = public_number(&certificate.0)?;
     if key.get("none").is_some() {

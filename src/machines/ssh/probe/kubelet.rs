@@ -1,4 +1,4 @@
-//! Where the kubelet reads static pods, and those of them that run etcd.
+//! Finds the kubelet's static pod manifests, and those among them that run etcd.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::machines::ssh::probe::installation::{Installation, Template};
 const USUAL_FOLDER: &str = "/etc/kubernetes/manifests";
 const USUAL_CONFIGURATION: &str = "/var/lib/kubelet/config.yaml";
 
-/// k3s and RKE2 write their manifests anew, so those are never edited.
+/// The pattern for the manifests of k3s and RKE2. Those programs rewrite them, so etcdplan never edits them.
 const MANAGED: &str = "/var/lib/rancher/*/agent/pod-manifests/*";
 
 #[derive(Deserialize)]
@@ -21,7 +21,7 @@ struct Configuration {
     static_pod_path: Option<String>,
 }
 
-/// The folder from which the kubelet reads static pods.
+/// Returns the directory from which the kubelet reads static pods.
 pub(super) fn folder(kubelets: &[Vec<String>], files: &Files) -> Option<String> {
     let of_kubelet = |arguments: &Vec<String>| {
         let file = flag(arguments, "config").into_iter().filter_map(|path| files.get(path));
@@ -31,12 +31,13 @@ pub(super) fn folder(kubelets: &[Vec<String>], files: &Files) -> Option<String> 
         let configured = all.filter_map(|file| configured(file.text.as_ref()?)).last();
         flag(arguments, "pod-manifest-path").map(str::to_owned).or(configured)
     };
+
     let of_file = || configured(files.get(USUAL_CONFIGURATION)?.text.as_ref()?);
     let folder = if kubelets.is_empty() { of_file() } else { kubelets.iter().find_map(of_kubelet) };
     folder.map(|folder| folder.trim_end_matches('/').to_owned())
 }
 
-/// A file that the kubelet reads, or would read if it were not parked.
+/// A static pod manifest, either active or parked where the kubelet does not read it.
 pub(super) struct Manifest<'a> {
     pub path: String,
     pub state: ManifestState,
@@ -44,12 +45,14 @@ pub(super) struct Manifest<'a> {
     pub is_managed: bool,
 }
 
-/// The kubelet reads every file in its folder whose name has no leading dot, even a backup copy. Those come first.
+/// Lists the host's manifests, the active ones before the parked ones. The kubelet reads every file in its directory
+/// whose name has no leading dot, even a backup copy.
 pub(super) fn manifests<'a>(kubelets: &[Vec<String>], files: &'a Files) -> Vec<Manifest<'a>> {
     let folder =
         Files::literal(&folder(kubelets, files).unwrap_or_else(|| USUAL_FOLDER.to_owned()));
     let managed: BTreeSet<_> = files.matching(MANAGED).iter().map(|file| &file.path).collect();
     let every_file = format!("{folder}/*");
+
     let mut all = Vec::<Manifest<'_>>::new();
     for pattern in [&*every_file, &folder, &ManifestState::parked(&every_file), MANAGED] {
         for file in files.matching(pattern) {
@@ -74,6 +77,7 @@ pub(super) fn pods(
     for Manifest { path, state, text, is_managed } in &present {
         pods.extend(Installation::pod(path, text, *state, *is_managed, files));
     }
+
     for template in templates {
         if let Template::Pod { manifest, text } = template
             && present.iter().all(|other| other.path != *manifest)

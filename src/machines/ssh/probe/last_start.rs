@@ -1,4 +1,4 @@
-//! Asks a host how the last start of a member has gone.
+//! Asks a host how the last start of a member went.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::machines::ssh::probe::parse;
 use crate::machines::ssh::probe::session::{Answer, Session, question};
 use crate::plan::host_settings::urls;
 
-/// For this many seconds, a start may be one turn of a crash loop that has not logged its error yet.
+/// The age in seconds below which a running process may be in a crash loop, and just not have logged its error yet.
 const YOUNG: u64 = 3;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -31,12 +31,12 @@ enum Topic {
     OtherData,
 }
 
-/// How much there is to find out about a member.
+/// Why a member's last start is of interest, which decides how much of it is reported.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Concern {
-    /// All members serve, so its log matters only for whom it turns away.
+    /// All members are healthy, so this member's log matters only for the connections that it rejects.
     None,
-    /// It serves, and its log may say why another member does not.
+    /// This member is healthy, and its log may say why another member is not.
     Witness,
     Down,
 }
@@ -51,6 +51,7 @@ impl Session<'_> {
         let stored = own.and_then(Installation::settings).map(Stored::values).unwrap_or_default();
         let secrets = stored.into_iter().filter(|(key, value)| is_secret(key.as_str(), value));
         let secrets: Vec<_> = secrets.map(|(_, value)| value).collect();
+
         let mut last = self.read_last_start(facts, &secrets).await?;
         if concern != Concern::Down {
             last.unused_data = self.unused_data(&facts.data).await?;
@@ -59,6 +60,7 @@ impl Session<'_> {
             (last.seconds, last.is_retried, last.open_files, last.other_data) = <_>::default();
             return Ok(LastStart { state: RunState::Running, ..last });
         }
+
         for _ in 0..YOUNG {
             if last.state != RunState::Running || last.seconds.is_none_or(|age| age >= YOUNG) {
                 break;
@@ -66,6 +68,7 @@ impl Session<'_> {
             sleep(Duration::from_secs(1)).await;
             last = self.read_last_start(facts, &secrets).await?;
         }
+
         // The kubelet may start the next container between two questions, so a pod's history can lack its last crash.
         let may_have_restarted =
             facts.crash_history.iter().any(|history| !history.crashes.is_empty())
@@ -77,6 +80,7 @@ impl Session<'_> {
             let log = self.ask_one(question).await?.all("log").collect::<Vec<_>>().join("\n");
             last.previous_error = EtcdLog::previous_error(&log, &secrets);
         }
+
         Ok(last)
     }
 
@@ -89,7 +93,8 @@ impl Session<'_> {
         let [process, unit, container, pod, file] =
             [Topic::Process, Topic::Unit, Topic::Container, Topic::Pod, Topic::LogFile]
                 .map(|topic| answers.to(&topic));
-        // A unit may only have begun a container that now runs by itself.
+
+        // A unit may only have launched a container that now runs detached.
         let is_detached =
             unit.get("SubState") == Some("exited") || container.get("status") == Some("paused");
         let (answer, state) = match &facts.supervisor {
@@ -101,10 +106,12 @@ impl Session<'_> {
             Supervisor::Kubelet(_) => (pod, of_exit(pod)),
             Supervisor::Unknown => (pod, RunState::Stopped),
         };
+
         let number = |answer: &Answer, name| answer.get(name)?.parse::<u64>().ok();
         let lines = |answer: &Answer| answer.all("log").collect::<Vec<_>>().join("\n");
         let mut sources = vec![lines(answer), answer.get("error").unwrap_or_default().to_owned()];
         sources.extend((number(file, "modified") >= number(answer, "began")).then(|| lines(file)));
+
         let now = number(answers.to(&Topic::Time), "now");
         let is_running = process.get("state").is_some() && !state.has_ended();
         let runs_at = now.filter(|_| is_running).and_then(|now| now.try_into().ok());
@@ -117,11 +124,13 @@ impl Session<'_> {
             let sockets = self.ask_one(format!("connections_to {port}")).await?;
             callers.connected = sockets.all("from").map(Callers::host_of).collect();
         }
+
         let (state, log) = match unit.get("failed-dependency") {
             // systemd does not try to start etcd, so its state and its log are those of an earlier start.
             Some(other) if state.has_ended() => (RunState::Failed, EtcdLog::of_dependency(other)),
             _ => (state, EtcdLog::read(&sources, secrets, runs_at)),
         };
+
         let state = match process.get("state") {
             Some("T" | "t") => RunState::Suspended,
             // Somebody has started etcd outside of its supervisor.
@@ -136,12 +145,14 @@ impl Session<'_> {
             }
             _ => state,
         };
+
         let since = number(answer, if state.has_ended() { "changed" } else { "began" });
         let other_data = answers.to(&Topic::OtherData).records("path").into_iter();
         let other_data = other_data.filter_map(|record| {
             let found = parse::directory(&record, record.get("path")?, None).data;
             Some((found.path, found.owner?))
         });
+
         Ok(LastStart {
             state,
             seconds: now.zip(since).and_then(|(now, since)| now.checked_sub(since)),
@@ -183,6 +194,7 @@ fn questions(facts: &HostFacts) -> Vec<(Topic, String)> {
     let settings = facts.settings().unwrap_or_default();
     let mut outputs = settings.get("ETCD_LOG_OUTPUTS").into_iter().flat_map(|all| all.split(','));
     let file = outputs.find(|output| output.starts_with('/') && !output.starts_with("/dev/"));
+
     let container = supervisor.container().and_then(|container| {
         let engine = container.engine.to_string();
         Some(question("start_of_container", [&engine, container.names.first()?]))
@@ -192,6 +204,7 @@ fn questions(facts: &HostFacts) -> Vec<(Topic, String)> {
         Supervisor::Kubelet(pod) => Some((Topic::Pod, question("start_of_pod", [&pod.manifest]))),
         Supervisor::Engine(_) | Supervisor::Unknown => None,
     };
+
     let file = file.and_then(|file| supervisor.host_path(file));
     let lacks_data = data.state != DataState::Whole;
     let all = [
@@ -206,7 +219,8 @@ fn questions(facts: &HostFacts) -> Vec<(Topic, String)> {
     all.into_iter().flatten().collect()
 }
 
-/// A start by etcdplan lifts the limit until the next boot, so it can succeed although it takes too long.
+/// Returns the unit's start timeout if the last start exceeded it. A start by etcdplan lifts the limit until the next
+/// boot, so it can succeed although it takes too long.
 fn exceeded_timeout(unit: &Answer) -> Option<String> {
     let micros = |name| unit.get(name)?.parse::<u64>().ok();
     let is_slow = micros("took").zip(micros("allowed")).is_some_and(|(took, limit)| took > limit);
@@ -241,7 +255,7 @@ fn of_container(container: &Answer) -> RunState {
     }
 }
 
-/// An engine reports a signal as 128 plus its number.
+/// Interprets a container's exit code. An engine reports a signal as 128 plus its number.
 fn of_exit(container: &Answer) -> RunState {
     match container.get("code").and_then(|code| code.parse::<u8>().ok()) {
         Some(code @ 129..=159) => RunState::Killed { signal: code - 128 },

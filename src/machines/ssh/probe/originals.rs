@@ -1,4 +1,4 @@
-//! Reads the originals that a host keeps, and computes how a start changes them.
+//! Reads the original values of settings that a host has saved for reverts, and computes how a start changes them.
 
 use crate::config::{Stored, Values};
 use crate::evidence::hosts::{HostFacts, SettingChange, variables};
@@ -16,7 +16,8 @@ impl Inventory<'_> {
         OriginalsFile::parse(&bytes.unwrap_or_default())
     }
 
-    /// The variables that a target is to get, with their secrets. Those that its entry lacks have their originals.
+    /// Returns the variables that a target should get, including secrets. One that its entry no longer sets gets its
+    /// saved original value.
     pub(super) fn wanted(
         &self,
         target: &Target,
@@ -32,7 +33,7 @@ impl Inventory<'_> {
 }
 
 impl Probed<'_> {
-    /// The originals that a start stores before and after it writes these changes. `None`: they stay as they are.
+    /// Returns the originals file to store before and after a start writes these changes, or `None` if it is unchanged.
     pub(in crate::machines::ssh) fn originals_around(
         &self,
         start: &Job,
@@ -58,7 +59,7 @@ impl Probed<'_> {
         (before != stored || after != stored).then_some(OriginalsWrite { name, before, after })
     }
 
-    /// The originals without those that a start has restored. `None`: it has restored none.
+    /// Returns the write that drops the original values that a start has restored, or `None` if it restored none.
     pub(in crate::machines::ssh) fn originals_after_revert(
         &self,
         start: &Job,
@@ -66,7 +67,7 @@ impl Probed<'_> {
         self.edit_originals(|file| file.without_restored(&start.managed))
     }
 
-    /// The originals without the obsolete ones. `None`: there are none of those.
+    /// Returns the write that drops the obsolete original values, or `None` if there are none.
     pub(in crate::machines::ssh) fn originals_after_cleanup(
         &self,
         job: &Job,
@@ -86,13 +87,14 @@ impl Probed<'_> {
     }
 }
 
-/// The stored settings with their secrets. A copy of a peer's manifest is not the host's own.
+/// Returns an installation's stored settings, including secrets. Empty for a template that is not on the host yet.
 pub(super) fn stored_values(own: Option<&Installation>) -> Values {
     let stored = own.filter(|own| !own.is_absent()).and_then(Installation::settings);
     stored.map(Stored::values).unwrap_or_default()
 }
 
-/// Settings belong to a unit, a manifest or a container, whichever member it runs, so the file is named after that.
+/// Returns the name of the originals file. It is named after the unit, manifest or container, because settings belong
+/// to that, whichever member it runs.
 fn file_name(facts: &HostFacts) -> Option<String> {
     let is_special = |letter: char| !letter.is_ascii_alphanumeric() && !".-@".contains(letter);
     let name = facts.supervisor.name()?.trim_start_matches('/').replace(is_special, "_");

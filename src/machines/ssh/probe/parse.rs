@@ -15,14 +15,14 @@ pub(super) struct RawProcess {
     pub data_dir: String,
     /// The device and inode of the database. Paths mislead in a container.
     pub database: String,
-    /// Whether that file was deleted while it was open.
+    /// Whether the database file was deleted while it was open.
     pub has_deleted_database: bool,
     pub is_contained: bool,
     /// When the process started, in milliseconds since 1970.
     pub began: Option<i64>,
-    /// The systemd service that it runs in.
+    /// The systemd service that the process runs in.
     pub unit: Option<String>,
-    /// All its control groups, as one text. They name its container.
+    /// The process's control groups, one per line. They identify its container.
     pub cgroups: String,
     pub arguments: Vec<String>,
     pub environment: BTreeMap<String, String>,
@@ -35,7 +35,7 @@ pub(super) struct UnitState {
     pub names: Vec<String>,
     pub is_masked: bool,
     pub is_rejected: bool,
-    /// Whether it runs, waits for its restart, or starts at boot.
+    /// Whether the unit is running, is waiting for its restart, or starts at boot.
     pub is_in_use: bool,
     pub main_pid: Option<u32>,
 }
@@ -52,18 +52,18 @@ pub(super) struct Directories {
 pub(super) struct RawDirectory {
     pub data: DataDirectory,
     pub database: Option<String>,
-    /// Where its WAL is, with symbolic links resolved.
+    /// The WAL directory, with symbolic links resolved.
     pub real_wal: String,
 }
 
 impl RawProcess {
-    /// The settings of etcd in its flags and variables.
+    /// Returns the etcd settings in the process's flags and environment.
     pub(super) fn settings(&self) -> Values {
         config::of_process(&self.arguments, &self.environment, |_| false)
     }
 }
 
-/// `booted` is in milliseconds since 1970.
+/// Parses the processes that have an etcd database open. `booted` is the boot time in milliseconds since 1970.
 pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess> {
     let process = |record: &Answer| {
         // The start time is field 22 of `stat`, in hundredths of a second. The line begins with field 3.
@@ -84,6 +84,7 @@ pub(super) fn processes(answer: &Answer, booted: Option<i64>) -> Vec<RawProcess>
         })
     };
     let mut processes = answer.parse("pid", process);
+
     // A member that installs a snapshot still has its old database open for a while.
     let intact: Vec<_> =
         processes.iter().filter(|it| !it.has_deleted_database).map(|it| it.pid).collect();
@@ -126,6 +127,7 @@ pub(super) fn units(answer: &Answer) -> Vec<UnitState> {
         };
         units.insert(get("Id").to_owned(), state);
     }
+
     units.remove("");
     units.into_values().collect()
 }
@@ -144,12 +146,13 @@ pub(super) fn files(answer: &Answer) -> Vec<File> {
     answer.parse("path", file)
 }
 
-/// The time in milliseconds since 1970. `None`: it is no date between 2001 and 2286, so it says nothing about a certificate.
+/// Parses a host's clock into milliseconds since 1970. Returns `None` outside the years 2001 to 2286, because such a
+/// time is useless for checking certificates.
 pub(super) fn clock(seconds: &str) -> Option<i64> {
     milliseconds(seconds).filter(|time| (1_000_000_000_000..10_000_000_000_000).contains(time))
 }
 
-/// Reads seconds with decimals. A `date` that does not know `%N` prints no digits for them.
+/// Parses seconds with decimals into milliseconds. A `date` that does not know `%N` prints no digits for the decimals.
 pub(super) fn milliseconds(seconds: &str) -> Option<i64> {
     let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
     let fraction: String = fraction.chars().take_while(char::is_ascii_digit).take(3).collect();
@@ -167,6 +170,7 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
     let renamed = answer.all("renamed").filter_map(|line| line.split_once(' '));
     let renamed = renamed.map(|(time, name)| (time.parse::<u64>().ok(), name));
     let usual_wal = format!("{}/member/wal", path.trim_end_matches('/'));
+
     let data = DataDirectory {
         path: path.to_owned(),
         real_path: answer.get("real").unwrap_or(path).to_owned(),
@@ -185,6 +189,7 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
         aside: answer.all("aside").map(str::to_owned).collect(),
         ..DataDirectory::default()
     };
+
     RawDirectory {
         data: with_log(data, &log, answer.get("restored").unwrap_or_default().as_bytes()),
         database: answer.get("file").map(str::to_owned),
@@ -192,7 +197,7 @@ pub(super) fn directory(answer: &Answer, path: &str, wal_dir: Option<&str>) -> R
     }
 }
 
-/// The lines of `ip -o address`: `2: eth0    inet 10.0.0.1/24 …`.
+/// Parses each interface's addresses from lines of `ip -o address`: `2: eth0    inet 10.0.0.1/24 …`.
 pub(super) fn addresses(answer: &Answer) -> BTreeMap<String, Vec<String>> {
     let mut addresses = BTreeMap::<_, Vec<_>>::new();
     for line in answer.0.lines() {
@@ -204,7 +209,7 @@ pub(super) fn addresses(answer: &Answer) -> BTreeMap<String, Vec<String>> {
     addresses
 }
 
-/// The lines of `ss -ltnp`: `LISTEN 0 4096 10.0.0.1:2379 0.0.0.0:* users:(("etcd",pid=7,fd=8))`.
+/// Parses lines of `ss -ltnp`: `LISTEN 0 4096 10.0.0.1:2379 0.0.0.0:* users:(("etcd",pid=7,fd=8))`.
 pub(super) fn listeners(answer: &Answer) -> Vec<Listener> {
     let listener = |line: &str| {
         let (address, port) = line.split_whitespace().nth(3)?.rsplit_once(':')?;
@@ -216,6 +221,7 @@ pub(super) fn listeners(answer: &Answer) -> Vec<Listener> {
             pid,
         })
     };
+
     let mut listeners: Vec<_> = answer.0.lines().filter_map(listener).collect();
     listeners.sort_by_key(|listener| (listener.port, listener.address.clone()));
     listeners
@@ -238,6 +244,7 @@ pub(super) fn forced_in(answer: &Answer) -> Option<String> {
             !rest.starts_with('-') && !is_off
         })
     };
+
     Some(answer.records("path").iter().find(sets_it)?.get("path")?.to_owned())
 }
 

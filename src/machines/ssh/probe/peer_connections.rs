@@ -16,22 +16,23 @@ use crate::machines::ssh::probe::session::{Answer, Session};
 use crate::machines::ssh::script_runner::SshClient;
 use crate::plan::job::Job;
 
-/// Each peer opens two raft streams, and sends nothing on them after its request.
+/// The number of raft streams that each peer opens. It sends nothing on them after its request.
 const STREAMS: usize = 2;
 
-/// A peer that is rejected, by TLS or by etcd, tries again every 100 ms. A connection that has been quiet for longer
-/// than that and a round trip was accepted.
+/// How long a connection must be quiet, plus one round trip, to count as accepted. A peer that TLS or etcd rejects
+/// tries again every 100 ms.
 const QUIET: Duration = Duration::from_millis(150);
 
 /// A connection that etcd has accepted on its peer port.
 struct Inbound {
     from: IpAddr,
     to: IpAddr,
-    /// How much longer it must stay quiet.
+    /// How much longer the connection must stay quiet to count as accepted.
     settles_in: Duration,
 }
 
-/// `false` also if the host cannot show it: behind NAT or a proxy, or where members share an address.
+/// Whether every running peer has open raft streams to the member that a job has started. Also `false` if the host
+/// cannot tell: behind NAT or a proxy, or where members share an address.
 pub(in crate::machines::ssh) async fn peers_have_connected(
     ssh: &SshClient,
     start: &Job,
@@ -42,11 +43,13 @@ pub(in crate::machines::ssh) async fn peers_have_connected(
     let Some(port) = own.peer_urls.first().and_then(Url::port) else { return false };
     let others = live.members.iter().filter(|it| it.id != own.id && it.health.may_run());
     let peers: Vec<_> = others.map(|peer| addresses(peer, sites)).collect();
+
     let session = Session { ssh, host: start.place().host.clone() };
     let ask = async || {
         let question = format!("ss -tnip state established sport = :{port}");
         settles_in(&inbound(&session.ask_one(question).await.ok()?), &addresses(own, sites), &peers)
     };
+
     match ask().await {
         None => false,
         Some(Duration::ZERO) => true,
@@ -67,7 +70,7 @@ fn addresses(member: &LiveMember, sites: &Sites) -> BTreeSet<IpAddr> {
     all.filter_map(|address| address.parse().ok()).collect()
 }
 
-/// When the streams of every peer will have been quiet for long enough. `None`: some are missing.
+/// Returns the time until every peer's streams have been quiet for long enough, or `None` if a stream is missing.
 fn settles_in(
     connections: &[Inbound],
     own: &BTreeSet<IpAddr>,
@@ -83,10 +86,11 @@ fn settles_in(
         times.sort_unstable();
         times.get(STREAMS - 1).copied()
     };
+
     peers.iter().map(of_peer).collect::<Option<Vec<_>>>()?.into_iter().max()
 }
 
-/// `ss` prints the details of each socket on a second line.
+/// Parses the connections that etcd has accepted from the output of `ss`, which prints two lines for each socket.
 fn inbound(Answer(answer): &Answer) -> Vec<Inbound> {
     let address = |socket: &str| {
         let address: IpAddr = socket.rsplit_once(':')?.0.trim_matches(['[', ']']).parse().ok()?;
@@ -106,6 +110,7 @@ fn inbound(Answer(answer): &Answer) -> Vec<Inbound> {
         let is_served = owner.starts_with("users:((\"etcd") && details.contains(" bytes_acked:");
         is_served.then_some(Inbound { from: address(from)?, to: address(to)?, settles_in })
     };
+
     answer.lines().zip(answer.lines().skip(1)).filter_map(connection).collect()
 }
 

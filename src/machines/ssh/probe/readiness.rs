@@ -20,7 +20,7 @@ use crate::machines::trial_start;
 use crate::plan::host_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 use crate::storage::first_index;
 
-/// The questions of this round.
+/// The questions of the readiness check.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Topic {
     Account,
@@ -44,14 +44,16 @@ enum Topic {
 }
 
 impl Topic {
-    /// Another tool may be replacing the certificates or etcd during a rolling restart.
+    /// Whether a cached answer must not be used. Another tool may replace the certificates or etcd during a rolling
+    /// restart.
     const fn must_be_fresh(&self) -> bool {
         matches!(self, Self::File(_) | Self::PublicKey(_) | Self::Version)
     }
 }
 
 impl Inventory<'_> {
-    /// Completes the facts. `peers` has the `host:port` of each member to connect to.
+    /// Checks whether the host can start etcd with the `wanted` settings, and adds the results to `facts`. `peers` has
+    /// the `host:port` of each member to connect to.
     pub(super) async fn add_readiness(
         &self,
         target: &Target,
@@ -68,6 +70,7 @@ impl Inventory<'_> {
         let validation =
             own.and_then(|own| own.consumer_question(edited.as_deref().unwrap_or_default()));
         facts.unwritable = edited.err();
+
         let mut questions = questions(facts, own, peers);
         questions.extend(of_program);
         questions.extend(validation.map(|question| (Topic::Validation, question)));
@@ -80,6 +83,7 @@ impl Inventory<'_> {
             questions.push((Topic::PublicKey(key.clone()), question("public_key", [key])));
         }
         questions.extend(applicable([(Topic::Selinux, selinux::of_start(facts, &values))]));
+
         let answers = self.session.recall_as_account(questions, Topic::must_be_fresh).await?;
         let answer = |topic| answers.to(&topic);
 
@@ -90,6 +94,7 @@ impl Inventory<'_> {
             )?;
             Some(KeyPair { certificate, key, matches })
         });
+
         facts.boot = self.boot_facts(facts, answer(Topic::NextBoot));
         facts.unknown_starter_hint =
             Some(answer(Topic::Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
@@ -98,6 +103,7 @@ impl Inventory<'_> {
         if let Some(own) = own {
             own.add_consumer_answer(facts, answer(Topic::Validation));
         }
+
         let (account, space, version) =
             (answer(Topic::Account), answer(Topic::Space), answer(Topic::Version));
         let tried_image = facts.supervisor.container().and(values.get(&Key::IMAGE));
@@ -113,6 +119,7 @@ impl Inventory<'_> {
                 .sum()
         };
         let file_systems = disks::file_systems(answer(Topic::FileSystems));
+
         facts.readiness = Readiness {
             time: self.time,
             version: installed(version, values.get(&Key::IMAGE).filter(|_| tried_image.is_none())),
@@ -157,7 +164,8 @@ impl Inventory<'_> {
         Ok(())
     }
 
-    /// The questions to the etcd that will start. For a pod, only the binary of the running process is available.
+    /// Builds the questions about the etcd that will start: its version, a trial start, and the available images. For a
+    /// pod, only the binary of the running process can be run.
     async fn program_questions(
         &self,
         facts: &mut HostFacts,
@@ -169,6 +177,7 @@ impl Inventory<'_> {
             Some(question("version", [program?].into_iter().chain(flags(facts, wanted)?)))
         };
         let binary_of = |process: &RunningEtcd| format!("/proc/{}/exe", process.pid);
+
         let (version, images, program) =
             match (own.and_then(Installation::contained), &facts.supervisor) {
                 (Some(container), _) => {
@@ -201,6 +210,7 @@ impl Inventory<'_> {
                     (of_program(program.clone()), None, program)
                 }
             };
+
         let trial = program
             .filter(|_| facts.stored.is_some())
             .and_then(|program| trial_start::command(&program, &wanted.effective(facts)));
@@ -212,7 +222,8 @@ impl Inventory<'_> {
     }
 }
 
-/// The questions that do not depend on the new settings. The account comes first, because later ones run as it.
+/// Builds the questions that do not depend on the new settings. The one for etcd's account comes first, because later
+/// ones run as that account.
 fn questions(
     facts: &HostFacts,
     own: Option<&Installation>,
@@ -266,6 +277,7 @@ fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String
             paths.insert(path.clone(), question("readable", arguments));
         }
     }
+
     // etcd's user does not have to read the certificates of its clients.
     let of_api_server = facts.api_certificate().map(str::to_owned);
     for path in facts.kubeadm_certificates().into_values().chain(of_api_server) {
@@ -274,6 +286,7 @@ fn file_questions(facts: &HostFacts, values: &Values) -> BTreeMap<String, String
     paths
 }
 
+/// Builds the probe command that selects the account that etcd runs as, for the commands after it.
 pub(super) fn account(facts: &HostFacts, own: Option<&Installation>) -> String {
     let user = facts
         .supervisor
@@ -282,6 +295,7 @@ pub(super) fn account(facts: &HostFacts, own: Option<&Installation>) -> String {
     if let Some(user @ 1..) = user {
         return format!("container_account {user}");
     }
+
     let Some(Installation::Unit { service: Some(service), container: None, .. }) = own else {
         return question("account", ["root", ""]);
     };
@@ -293,8 +307,9 @@ pub(super) fn account(facts: &HostFacts, own: Option<&Installation>) -> String {
     question(function, first.into_iter().chain(service.groups.iter().map(String::as_str)))
 }
 
-/// The flags that `--version` is tried with: the stored ones, and the new settings of the file. `None`: the settings
-/// are not understood, so the program may be a script, which is never run.
+/// Returns the flags to try with `--version`: the stored ones, and the file's new settings.
+///
+/// Returns `None` if the settings are not understood: the program may then be a script, which is never run.
 fn flags(facts: &HostFacts, wanted: &StartSettings) -> Option<Vec<String>> {
     let stored = facts.stored.as_ref()?;
     let changes = wanted.changes(facts);
@@ -315,12 +330,14 @@ fn flags(facts: &HostFacts, wanted: &StartSettings) -> Option<Vec<String>> {
             flags.push((!is_flag && !key.is_known(), format!("--{flag}={value}")));
         }
     }
+
     // etcd names only the first flag that it rejects, so the fatal ones come first.
     flags.sort();
     Some(flags.into_iter().map(|(_, flag)| flag).collect())
 }
 
-/// A wrapper hides the settings, but any file that it names may have `force-new-cluster`.
+/// Builds the probe command that searches for `force-new-cluster` if the settings are not understood. Any file that a
+/// wrapper names may set it.
 fn mentions(own: Option<&Installation>) -> Option<String> {
     match own? {
         Installation::Unit { service: Some(service), .. } if service.etcd.is_err() => {
@@ -336,7 +353,8 @@ fn mentions(own: Option<&Installation>) -> Option<String> {
     }
 }
 
-/// A pod's image cannot be asked, so its tag has to do.
+/// Parses the installed version from the output of `--version`. Falls back to the tag of a pod's image, which cannot be
+/// run.
 pub(super) fn installed(answer: &Answer, image_of_pod: Option<&String>) -> Option<Version> {
     let printed =
         answer.0.lines().find_map(|line| line.strip_prefix("etcd Version: ")?.parse().ok());
@@ -352,7 +370,8 @@ fn is_rejection(line: &str) -> bool {
     line.starts_with("flag provided but not defined") || line.starts_with("invalid ")
 }
 
-/// The images that may be etcd's. A row of a table has: repository, tag, digest.
+/// Parses the host's images that may be etcd's, or returns `None` if it listed no image at all. A table row has the
+/// columns repository, tag and digest.
 pub(super) fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
     let own = values
         .get(&Key::IMAGE)
@@ -367,6 +386,7 @@ pub(super) fn listed(answer: &Answer, values: &Values) -> Option<Vec<String>> {
             _ => {}
         }
     }
+
     let is_listed = !images.is_empty();
     images.retain(|image| image.contains(own.unwrap_or("etcd")));
     is_listed.then(|| images.into_iter().collect())
@@ -387,11 +407,13 @@ fn file(answer: &Answer, account: &Answer) -> Option<FileState> {
     })
 }
 
-/// A container may have its own address for a name.
+/// Returns the address to test for a peer. A container may map the peer's name to a different address than the host
+/// does.
 fn destination(own: Option<&Installation>, peer: &str) -> String {
     own.and_then(|own| own.contained()?.spec.destination(peer)).unwrap_or_else(|| peer.to_owned())
 }
 
+/// Parses the result of the connection attempt to each peer.
 pub(super) fn reached(
     answer: &Answer,
     peers: &BTreeSet<&str>,

@@ -25,16 +25,16 @@ pub(in crate::machines::ssh) struct Installed {
 pub(in crate::machines::ssh) struct Tool {
     pub name: String,
     pub path: String,
-    /// `None`: it does not run.
+    /// The version, or `None` if the program is a script or does not run.
     pub version: Option<Version>,
 }
 
-/// What a restore finds in a data directory. Sizes are in bytes.
+/// The free space and contents of a data directory before a restore. Sizes are in bytes.
 #[derive(Debug)]
 pub(in crate::machines::ssh) struct Room {
-    /// Includes the leftovers of an interrupted restore, which are deleted first.
+    /// The free space, including the leftovers of an interrupted restore, which are deleted first.
     pub free: Option<u64>,
-    /// The largest database, in place or put aside.
+    /// The size of the largest database, including those in renamed data.
     pub database: u64,
     /// Whether the backup has been uploaded.
     pub has_backup: bool,
@@ -45,7 +45,7 @@ impl Probed<'_> {
         &self.target.host
     }
 
-    /// Whether its supervisor may start etcd by itself.
+    /// Whether the member's supervisor may start etcd by itself.
     pub(in crate::machines::ssh) fn is_supervised(&self) -> bool {
         self.facts.supervisor.owns_data()
             && self.found.installation.as_ref().is_some_and(Installation::is_in_use)
@@ -97,7 +97,8 @@ impl Probed<'_> {
         Ok(outcome(&self.ask(question("reading", arguments)).await?))
     }
 
-    /// Whether a file has this SHA-256 digest. Only `apply` asks, whose `--timeout` is the limit.
+    /// Whether a file on the host has this SHA-256 digest. There is no timeout: only `apply` calls this, and its
+    /// `--timeout` applies.
     pub(in crate::machines::ssh) async fn has_digest(
         &self,
         path: &str,
@@ -108,7 +109,7 @@ impl Probed<'_> {
         Ok(answers.iter().any(|answer| outcome(answer).is_ok_and(|line| line.contains(sha256))))
     }
 
-    /// etcd's programs in these folders, and then those on `PATH`.
+    /// Lists etcd's programs in these directories, and then those on `PATH`.
     pub(in crate::machines::ssh) async fn tools(
         &self,
         folders: &[&str],
@@ -121,7 +122,7 @@ impl Probed<'_> {
         Ok(answer.parse("name", tool))
     }
 
-    /// Copies etcd's programs out of the member's container if that runs, and else out of an image.
+    /// Copies etcd's programs into `folder`, from the image or from the member's running container.
     pub(in crate::machines::ssh) async fn unpack(
         &self,
         folder: &str,
@@ -133,6 +134,7 @@ impl Probed<'_> {
                 .await
                 .map(drop);
         }
+
         let pid =
             self.facts.process.as_ref().map(|process| process.pid.to_string()).unwrap_or_default();
         self.ask(question("unpack", [folder, image, &pid, &self.facts.data.path])).await.map(drop)
@@ -149,7 +151,7 @@ impl Probed<'_> {
         })
     }
 
-    /// Whether the host was seen to connect to none of these URLs.
+    /// Whether the host failed to connect to all of these URLs. False if it could not try.
     pub(in crate::machines::ssh) async fn reaches_none(
         &self,
         urls: &[&Url],
@@ -164,7 +166,7 @@ impl Probed<'_> {
     }
 }
 
-/// The output of a program, in `Err` if it failed. Its exit status is the last line.
+/// Returns a program's output, in `Err` if it failed. The last line of the answer is its exit status.
 fn outcome(Answer(answer): &Answer) -> Result<String, String> {
     let (output, status) = answer.rsplit_once('\n').unwrap_or(("", answer));
     let output = output.trim().to_owned();

@@ -8,7 +8,7 @@ use crate::machines::ssh::probe::parse::{Directories, RawDirectory};
 
 /// A member whose location differs from the file's.
 pub(super) struct Displaced {
-    /// The member where it runs.
+    /// The member at the location where it currently runs.
     pub in_use: Target,
     /// A new member at the file's location.
     pub successor: Target,
@@ -18,7 +18,8 @@ pub(super) struct Displaced {
 }
 
 impl Target {
-    /// The same member, wherever it is on its host. `None`: the file names no location, or there is no member yet.
+    /// Returns the target without its unit and directories, to search the whole host. Returns `None` if the file names
+    /// no location, or there is no member yet.
     fn anywhere(&self) -> Option<Self> {
         let is_located =
             self.supervisor.is_some() || self.data_dir.is_some() || self.wal_dir.is_some();
@@ -42,6 +43,8 @@ impl Inventory<'_> {
         self.candidates(&anywhere).into_iter().chain(target.data_without_wal()).collect()
     }
 
+    /// Compares where a member runs with the file's unit and directories. Returns `None` if they agree, or if the
+    /// member is not found.
     pub(super) fn displaced(&self, target: &Target) -> Option<Displaced> {
         let anywhere = target.anywhere()?;
         let found = self.find_member(&anywhere, None);
@@ -51,6 +54,7 @@ impl Inventory<'_> {
         let actual = self.directories.get(&found.directories)?;
         let process = self.process_on(actual);
         let named = self.directories.get(&target.directories_or(found.directories.clone()))?;
+
         // Somebody may have copied the data of a stopped member, so that it can start at the file's location.
         let is_moved = process.is_none() && is_own(&named) && named.database.is_some();
         // Once a member is removed, its data may be renamed already. Its settings still say where it ran.
@@ -59,6 +63,7 @@ impl Inventory<'_> {
         if !is_known {
             return None;
         }
+
         let is_same_data = named.data.real_path == actual.data.real_path
             || (actual.database.is_some() && named.database == actual.database);
         // Which wrapper runs a container is only a guess, and the file may correct it.
@@ -67,6 +72,7 @@ impl Inventory<'_> {
         });
         let other_unit =
             unit.filter(|own| target.supervisor.iter().any(|name| !own.is_called(name)));
+
         let in_use = [
             (
                 LocationField::DataDir,
@@ -84,6 +90,7 @@ impl Inventory<'_> {
             Some(Difference { field, in_use: in_use?.to_owned(), in_file: in_file.clone()? })
         });
         let differences: Vec<_> = differences.collect();
+
         let differs = |field| differences.iter().any(|difference| difference.field == field);
         let new_data = target.data_without_wal().filter(|_| differs(LocationField::DataDir));
         let new_data = new_data.and_then(|paths| self.directories.get(&paths));
@@ -93,6 +100,7 @@ impl Inventory<'_> {
         });
         let obstacle =
             new_data.into_iter().chain(new_wal).find(|it| it.data.state != DataState::Empty);
+
         let Directories { data, wal } = target.directories_or(found.directories.clone());
         let successor = Target {
             member: None,
@@ -109,6 +117,7 @@ impl Inventory<'_> {
             supervisor: target.supervisor.clone().filter(|_| other_unit.is_none()),
             ..anywhere
         };
+
         let obstacle = obstacle.map(|found| found.data.clone());
         (!differences.is_empty()).then_some(Displaced { in_use, successor, differences, obstacle })
     }

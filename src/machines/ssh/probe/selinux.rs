@@ -5,10 +5,12 @@ use crate::evidence::hosts::{Denial, FileAccess, HostFacts, Selinux};
 use crate::machines::ssh::probe::session::{Answer, question};
 use crate::plan::host_settings::files;
 
-/// `None` for a container, whose runtime chooses the domain and may relabel the volumes.
+/// Builds the probe command that asks what SELinux would deny at a start. Only for a plain unit: a container's runtime
+/// chooses the domain, and may relabel the volumes.
 pub(super) fn of_start(facts: &HostFacts, values: &Values) -> Option<String> {
     let HostFacts { supervisor, data, .. } = facts;
     let unit = supervisor.plain_unit()?;
+
     // The program of a unit that is not understood may be a script, whose domain is not that of etcd.
     let program = unit.program.clone().filter(|_| facts.stored.is_some()).unwrap_or_default();
     let wal_dir = data.wal_dir.clone().unwrap_or_default();
@@ -20,6 +22,7 @@ pub(super) fn of_start(facts: &HostFacts, values: &Values) -> Option<String> {
             arguments.push(path);
         }
     }
+
     Some(question("denials", arguments))
 }
 

@@ -25,10 +25,10 @@ pub(super) struct Session<'a> {
 #[derive(Default)]
 pub(super) struct Answer(pub String);
 
-/// The answers of one trip, by the names of their questions.
+/// The answers of one round trip, by the names of their questions.
 pub(super) struct Answers<N>(BTreeMap<N, Answer>);
 
-/// A call of a function of `discover/probe_over_ssh.sh`.
+/// Builds a question: a call of one of the probe's shell functions, with quoted arguments.
 pub(super) fn question<S: AsRef<str>>(
     function: &str,
     arguments: impl IntoIterator<Item = S>,
@@ -37,14 +37,14 @@ pub(super) fn question<S: AsRef<str>>(
     [function.to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" ")
 }
 
-/// A question for the log. It lacks the values of flags and variables, and the text of a file.
+/// Shortens a question for the debug log, leaving out the values of flags and variables, and file contents.
 fn outline(question: &str) -> String {
     let is_name = |word: &str| !word.contains('=') && (word.starts_with('/') || word.len() <= 48);
     let words = shell_words::split(question).unwrap_or_default();
     words.iter().map(|word| if is_name(word) { word } else { "…" }).collect::<Vec<_>>().join(" ")
 }
 
-/// What an answer is remembered by.
+/// Returns the cache key for a question that is asked after `set_up`.
 fn key(set_up: Option<&String>, question: &str) -> String {
     format!("{}\n{question}", set_up.map_or("", String::as_str))
 }
@@ -55,7 +55,7 @@ impl Session<'_> {
         self.ask_within(ANSWER_TIMEOUT, questions).await
     }
 
-    /// [`ask`](Self::ask), with another limit for the silence between two lines.
+    /// Like [`ask`](Self::ask), but the host may stay silent for up to `limit` between two lines.
     pub(super) async fn ask_within(
         &self,
         limit: Duration,
@@ -64,6 +64,7 @@ impl Session<'_> {
         if questions.is_empty() {
             return Ok(Vec::new());
         }
+
         let mark = format!("-- etcdplan {} --", process::id());
         // Many questions are expected to fail, so only the log wants their errors.
         let errors = if debug_log::is_on() { "" } else { " 2>/dev/null" };
@@ -71,6 +72,7 @@ impl Session<'_> {
         for question in questions {
             script.extend([question, "\nprintf '\\n%s\\n' '", &mark, "'\n"]);
         }
+
         let mut lines = self
             .ssh
             .start(&self.host, &script, limit, "probe", self.cannot_look())
@@ -78,6 +80,7 @@ impl Session<'_> {
             .lines()
             .await?;
         lines.pop();
+
         let answers = lines.split(|line| *line == mark);
         for (question, lines) in questions.iter().zip(answers.clone()) {
             let (host, size) = (&self.host, lines.iter().map(String::len).sum::<usize>());
@@ -86,13 +89,13 @@ impl Session<'_> {
         Ok(answers.map(|lines| Answer(lines.join("\n").trim_end().to_owned())).collect())
     }
 
-    /// [`ask`](Self::ask), for the questions of an inventory. Those that were just answered are not asked again.
+    /// Like [`ask`](Self::ask), but uses recently cached answers. For the questions of an inventory.
     pub(super) async fn recall(&self, questions: &[String]) -> Result<Vec<Answer>, Finding> {
         let likely = self.ssh.recent.extend_inventory(&self.host, questions);
         self.recall_after(None, questions, &likely).await
     }
 
-    /// [`recall`](Self::recall), for questions whose answers depend on the first one, which chooses the account.
+    /// Like [`recall`](Self::recall), for questions that run as the account that the first question selects.
     pub(super) async fn recall_as_account<N: Ord>(
         &self,
         questions: Vec<(N, String)>,
@@ -101,12 +104,14 @@ impl Session<'_> {
         for (_, question) in questions.iter().filter(|(name, _)| must_be_fresh(name)) {
             self.ssh.recent.remove(&self.host, &key(questions.first().map(|it| &it.1), question));
         }
+
         let (names, questions): (Vec<_>, Vec<_>) = questions.into_iter().unzip();
         let answers = self.recall_after(questions.first(), &questions, &[]).await?;
         Ok(Answers(names.into_iter().zip(answers).collect()))
     }
 
-    /// If a round trip is needed, it begins with the `set_up`, and also fetches the answers that are `likely` next.
+    /// Answers questions from the cache, or else from the host. A round trip begins with `set_up`, and also prefetches
+    /// the answers to the `likely` next questions.
     async fn recall_after(
         &self,
         set_up: Option<&String>,
@@ -118,6 +123,7 @@ impl Session<'_> {
             .clone()
             .filter_map(|it| Some((it.clone(), recent.get(&self.host, &key(set_up, it))?)));
         let mut known: BTreeMap<_, _> = known.collect();
+
         if !questions.iter().all(|question| known.contains_key(question)) {
             let open = all.filter(|it| !known.contains_key(*it) && Some(*it) != set_up);
             let open: Vec<_> = set_up.into_iter().chain(open).cloned().collect();
@@ -126,6 +132,7 @@ impl Session<'_> {
                 known.insert(question, answer);
             }
         }
+
         Ok(questions.iter().map(|it| Answer(known.get(it).cloned().unwrap_or_default())).collect())
     }
 
@@ -137,7 +144,7 @@ impl Session<'_> {
         Ok(self.recall(&[question.to_owned()]).await?.pop().unwrap_or_default())
     }
 
-    /// [`ask`](Self::ask), for questions that have names. They are asked in the order of the list.
+    /// Like [`ask`](Self::ask), but returns the answers by name. The questions are asked in the order of the list.
     pub(super) async fn ask_named<N: Ord>(
         &self,
         questions: Vec<(N, String)>,
@@ -146,7 +153,7 @@ impl Session<'_> {
         Ok(Answers(names.into_iter().zip(self.ask(&questions).await?).collect()))
     }
 
-    /// The same for [`recall`](Self::recall).
+    /// Like [`recall`](Self::recall), but returns the answers by name.
     pub(super) async fn recall_named<N: Ord>(
         &self,
         questions: Vec<(N, String)>,
@@ -161,7 +168,7 @@ impl Session<'_> {
 }
 
 impl<N: Ord> Answers<N> {
-    /// A question that was not asked has an empty answer.
+    /// Returns the answer to a question, which is empty if the question was not asked.
     pub(super) fn to(&self, name: &N) -> &Answer {
         static EMPTY: Answer = Answer(String::new());
         self.0.get(name).unwrap_or(&EMPTY)
@@ -169,7 +176,7 @@ impl<N: Ord> Answers<N> {
 }
 
 impl Answer {
-    /// The values of the lines with this name.
+    /// Returns the rest of each line whose first word is `name`.
     pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &str> {
         self.0.lines().filter_map(move |line| {
             let (first, value) = line.split_once(' ').unwrap_or((line, ""));
@@ -185,7 +192,7 @@ impl Answer {
         BASE64_STANDARD.decode(self.get(name)?).ok()
     }
 
-    /// The words of a file in `/proc`, each of which ends with a zero byte.
+    /// Decodes a value that holds NUL-terminated words, as files in `/proc` do.
     pub(super) fn words(&self, name: &str) -> Vec<String> {
         let bytes = self.bytes(name).unwrap_or_default();
         super::text::decode(&bytes).split_terminator('\0').map(str::to_owned).collect()
@@ -201,7 +208,7 @@ impl Answer {
         self.records(first).iter().filter_map(|it| parse(it).or_else(|| dropped(it))).collect()
     }
 
-    /// The parts that each begin with a line of this name.
+    /// Splits the answer into records, each beginning at a line whose first word is `first`.
     pub(super) fn records(&self, first: &str) -> Vec<Self> {
         let mut records = Vec::<Self>::new();
         for line in self.0.lines() {

@@ -10,7 +10,7 @@ use crate::machines::ssh::probe::target::Target;
 use crate::machines::ssh::probe::{Probed, text};
 
 impl Probed<'_> {
-    /// The files with these changes, in the order in which they are written.
+    /// Returns the settings files with these changes applied, in the order in which they are written.
     pub(in crate::machines::ssh) fn files_with(
         &self,
         changes: &[SettingChange],
@@ -39,6 +39,7 @@ impl Inventory<'_> {
         if let Some(template) = own.settings().filter(|_| own.is_absent()) {
             writes = in_template(writes, template);
         }
+
         let mut edits = if writes.is_empty() {
             Vec::new()
         } else {
@@ -52,6 +53,7 @@ impl Inventory<'_> {
                 edits.extend(text.map(|text| FileEdit { path: path.clone(), text }));
             }
         }
+
         let mut before: Vec<_> = edits
             .iter()
             .map(|file| self.files.fetched(&file.path).and_then(|file| file.text.clone()))
@@ -72,6 +74,7 @@ impl Inventory<'_> {
                 }
             }
         }
+
         let has_secret =
             changes.iter().any(|change| change.to.as_deref() == Some(secret_values::WITHHELD));
         let is_private = has_secret || own.is_absent() || matches!(own, Installation::Pod { .. });
@@ -94,7 +97,7 @@ impl Inventory<'_> {
     }
 }
 
-/// The writes that give a copy of a peer's file exactly the approved settings of etcd.
+/// Returns the writes that turn the etcd settings in a template into exactly the approved ones.
 fn in_template(writes: Vec<Write>, template: &Stored) -> Vec<Write> {
     let is_extra = |key: &&Key| {
         key.as_str().starts_with("ETCD_")
@@ -103,6 +106,7 @@ fn in_template(writes: Vec<Write>, template: &Stored) -> Vec<Write> {
     };
     let removed: Vec<_> =
         template.settings.keys().filter(is_extra).map(|key| (key.clone(), None)).collect();
+
     let all = writes.into_iter().map(|write| (write.key, write.value)).chain(removed);
     let differing = all.filter(|(key, value)| template.get(key) != value.as_deref());
     differing

@@ -10,18 +10,18 @@ use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec, Topology};
 
-/// A live member, an entry of the file, or both.
+/// The member that a probe looks for: a member of the cluster, an entry of the topology file, or both.
 #[derive(Clone)]
 pub(in crate::machines::ssh) struct Target {
     pub host: String,
-    /// The entry, with its secrets.
+    /// The entry in the topology file, including its secrets.
     pub entry: Option<MemberSpec>,
     pub member: Option<LiveMember>,
-    /// Whether an unfinished apply has removed that member.
+    /// Whether an unfinished apply has removed `member` from the cluster.
     pub is_removed: bool,
-    /// The members whose data would be this target's.
+    /// The ids of the members whose data counts as this target's.
     pub owners: Vec<MemberId>,
-    /// Its unit or its manifest.
+    /// The name of the member's unit or container, or the path of its manifest, if known.
     pub supervisor: Option<String>,
     pub data_dir: Option<String>,
     pub wal_dir: Option<String>,
@@ -52,6 +52,7 @@ impl Target {
                 ..Self::at(entry.place(), entry.host.unit.clone())
             });
         }
+
         targets.extend(members.into_iter().map(|member| Self {
             member: Some(member.clone()),
             owners: vec![member.id],
@@ -60,8 +61,10 @@ impl Target {
         targets
     }
 
-    /// The member of a job. `found` has the facts from before the first step, and they take precedence: a removed
-    /// member exits, and its process may have been the only evidence of its unit and its data.
+    /// Builds the target for a job's member.
+    ///
+    /// `found` has the facts from before the first step, and they take precedence: a removed member exits, and its
+    /// process may have been the only evidence of its unit and its data.
     pub(in crate::machines::ssh) fn of_job(
         job: &Job,
         topology: &Topology,
@@ -74,6 +77,7 @@ impl Target {
             owners: job.live.iter().map(|live| live.id).collect(),
             ..Self::at(job.place().clone(), unit.or_else(|| topology.host.unit.clone()))
         };
+
         if let Some(found) = found.filter(|found| !found.data.is_guess) {
             let (data, is_its) = (&found.data, job.starts() || found.supervisor.owns_data());
             target.supervisor =
@@ -99,7 +103,7 @@ impl Target {
         }
     }
 
-    /// Whether its member is dead and not in the file, so that a plan only removes it from the member list.
+    /// Whether the member is dead and not in the file, and a plan only removes it without working on its host.
     pub(super) fn only_leaves(&self, topology: &Topology, live: &Observation) -> bool {
         let leaves = |member: &LiveMember| {
             member.health == Health::Dead

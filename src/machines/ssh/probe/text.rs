@@ -1,6 +1,6 @@
-//! A file's bytes as text and back. A comment in Latin-1 must survive an edit.
+//! Converts a file's bytes to text and back without loss. A comment in Latin-1 must survive an edit.
 
-/// A byte that is not UTF-8 becomes the character this far above it, in the last private-use plane.
+/// The offset that maps a byte of invalid UTF-8 to a character in the last private-use plane.
 const ESCAPE: u32 = 0x10_FE00;
 
 pub(in crate::machines::ssh) fn decode(bytes: &[u8]) -> String {

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::ops::Range;
 
-/// The unit of comparison. It is small because etcd writes to free pages all over its database, so large
-/// blocks would all differ.
+/// The size in bytes of the blocks that are compared. It is small because etcd writes to free pages all over its
+/// database, so large blocks would all differ.
 pub(super) const BLOCK: u64 = 32 << 10;
 
 /// The size limit of a batch. A host keeps a batch in memory to hash it, and waits at most two minutes to receive it.
@@ -14,12 +14,12 @@ const MAX_BYTES: u64 = 256 * BLOCK;
 #[derive(Debug, PartialEq)]
 pub(super) struct Batch {
     pub name: String,
-    /// In bytes.
+    /// The byte ranges of the blocks in the file. Adjacent blocks share a range.
     ranges: Vec<Range<u64>>,
 }
 
 impl Batch {
-    /// Adds a block of a file of this size to the last batch, or to a new one.
+    /// Adds block `number` of a file of `size` bytes to the last batch, or starts a new batch.
     pub(super) fn add(batches: &mut Vec<Self>, name: &str, number: u64, size: u64) {
         let block = number * BLOCK..size.min((number + 1) * BLOCK);
         let open = batches.last_mut().filter(|last| last.name == name && last.size() < MAX_BYTES);

@@ -1,15 +1,15 @@
-//! The files of a data directory with the digests of their blocks, and what makes a copy equal to them.
+//! The files of a data directory with the digests of their blocks, and the changes that bring a copy up to date.
 
 use std::collections::BTreeMap;
 
 use crate::base::text::sha256;
 use crate::machines::ssh::transfer::batch::{BLOCK, Batch};
 
-/// What is known of a directory. Files are named as in `member/`.
+/// The known files and block digests of a data directory. File names are relative to `member/`.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
     files: BTreeMap<String, File>,
-    /// The digest of the last listing. Empty: there was none.
+    /// The digest of the last listing, or empty before the first one.
     listing: String,
     /// The digest of a block of zeros.
     zero: Option<u128>,
@@ -18,10 +18,10 @@ pub(super) struct Contents {
 #[derive(Debug, Default)]
 struct File {
     size: u64,
-    /// The time of the last change, as the host prints it. `None`: it is so recent that a later write could get
-    /// the same time.
+    /// The time of the last change, as the host prints it. `None` if it is so recent that a later write could get the
+    /// same time.
     changed: Option<String>,
-    /// By the number of the block.
+    /// The known digests, by block number.
     digests: BTreeMap<u64, u128>,
 }
 
@@ -34,24 +34,26 @@ pub(super) enum Writer {
     Transfer,
 }
 
-/// What makes a copy equal to its source.
+/// The changes that make a copy equal to its source.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Delta {
     pub removed: Vec<String>,
-    /// Files that are missing or have another size, with the right one.
+    /// The files that are missing or have the wrong size, each with its correct size.
     pub resized: Vec<(String, u64)>,
     pub batches: Vec<Batch>,
 }
 
 impl Contents {
-    /// Takes a listing, and forgets the digests of each file that may have changed.
+    /// Updates the files from a host's listing, and forgets the digests of each file that may have changed.
     pub(super) fn list(&mut self, lines: &[String], writer: Writer) {
         let seconds = |time: &str| time.split('.').next()?.parse::<u64>().ok();
         let now = lines.iter().find_map(|line| seconds(line.strip_prefix("time ")?));
+
         let (mut before, mut listing) = (std::mem::take(&mut self.files), String::new());
         for line in lines {
             let Some([size, time, name]) = file_fields(line) else { continue };
             listing.extend([line, "\n"]);
+
             // Some file systems count whole seconds.
             let has_settled = seconds(time).zip(now).is_some_and(|(then, now)| then + 2 <= now);
             let changed = (has_settled || writer == Writer::Transfer).then(|| time.to_owned());
@@ -61,6 +63,7 @@ impl Contents {
             let file = File { size, changed, digests: digests.unwrap_or_default() };
             self.files.insert(name.to_owned(), file);
         }
+
         self.listing = sha256(listing.as_bytes());
     }
 
@@ -78,6 +81,7 @@ impl Contents {
                 (Some("batch"), Some(number)) => number.parse::<usize>().ok(),
                 _ => None,
             };
+
             // Each digest is followed by the name of a scratch file.
             let digests: Vec<_> = words.step_by(2).filter_map(parse).collect();
             if let Some(batch) = batch.and_then(|number| batches.get(number))
@@ -89,7 +93,7 @@ impl Contents {
         }
     }
 
-    /// The blocks without a digest.
+    /// Returns the blocks whose digests are not known yet.
     pub(super) fn unknown(&self) -> Vec<Batch> {
         let mut batches = Vec::new();
         for (name, file) in &self.files {
@@ -100,8 +104,8 @@ impl Contents {
         batches
     }
 
-    /// What must be sent to make `copy` equal. Resizing fills a file with zeros, so most of a new WAL segment
-    /// need not be sent.
+    /// Computes the changes that make `copy` equal to this directory. Resizing fills a file with zeros, so most of a
+    /// new WAL segment need not be sent.
     pub(super) fn delta(&self, copy: &Self) -> Delta {
         let removed = copy.files.keys().filter(|name| !self.files.contains_key(*name));
         let mut delta = Delta { removed: removed.cloned().collect(), ..Delta::default() };
@@ -110,6 +114,7 @@ impl Contents {
             if theirs.is_none_or(|theirs| theirs.size != file.size) {
                 delta.resized.push((name.clone(), file.size));
             }
+
             for number in file.blocks() {
                 let has = match theirs.filter(|theirs| number * BLOCK < theirs.size) {
                     Some(theirs) => theirs.digests.get(&number),
@@ -120,6 +125,7 @@ impl Contents {
                 }
             }
         }
+
         delta
     }
 
@@ -132,6 +138,7 @@ impl Contents {
             file.digests.retain(|number, _| *number < whole);
             file.size = *size;
         }
+
         for batch in &delta.batches {
             let Some(file) = self.files.get_mut(&batch.name) else { continue };
             for number in batch.blocks() {
@@ -140,8 +147,8 @@ impl Contents {
         }
     }
 
-    /// Takes the listing after a delta was written. Only those writes have changed the times, so the other
-    /// digests stay valid.
+    /// Updates the files from the listing after a delta was written. Only those writes have changed the times, so the
+    /// other digests stay valid.
     pub(super) fn list_after_writing(&mut self, lines: &[String]) {
         for [_, time, name] in lines.iter().filter_map(|line| file_fields(line)) {
             if let Some(file) = self.files.get_mut(name) {

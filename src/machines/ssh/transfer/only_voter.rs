@@ -10,7 +10,8 @@ use crate::machines::ssh::transfer::STALL;
 use crate::plan::job::Job;
 use crate::topology::{DataPolicy, MemberSpec};
 
-/// A fixed folder. Finding the data directory would need a probe of the old host, which only the record names.
+/// The directory of the record. It is fixed, because finding the data directory would need a probe of the old host,
+/// which only the record names.
 const FOLDER: &str = "/var/lib/etcdplan";
 
 const WRITE: &str = r#"set -eu
@@ -41,12 +42,14 @@ impl SshDriver {
         let Some(entry) = entry.filter(|_| !text.is_empty()) else {
             return Ok(None);
         };
+
         let last = Recording::from_json(&text)?;
         let base = last.evidence.intent.as_ref().map(|intent| &intent.base);
         let is_left = |voter: &&LiveMember| last.live.member(voter.id).is_some();
         let Some(voter) = base.and_then(|base| base.voters().find(is_left)) else {
             return Ok(None);
         };
+
         // If etcd runs on the old host, it may be serving clients even though etcdplan cannot reach it.
         let start = Job::start(entry.name.clone(), self.topology.place_of(voter));
         let job = Job { live: Some(voter.clone()), ..start };
@@ -59,16 +62,19 @@ impl SshDriver {
         voters.next().filter(|first| first.data == DataPolicy::Copy && voters.next().is_none())
     }
 
+    /// Runs a script on the only voter's new host, with the record's path in `FILE`, and returns its output.
     async fn run_on_record(&self, script: &str, input: &str) -> Result<String, Finding> {
         let Some(entry) = self.only_voter() else {
             return Ok(String::new());
         };
+
         let (host, digest) = (entry.address(), sha256(input.as_bytes()));
         let name: String =
             sha256(entry.peer_urls.to_string().as_bytes()).chars().take(16).collect();
         let size = input.len();
         let script =
             format!("FILE={FOLDER}/move-{name}.json DIGEST={digest} SIZE={size}\n{script}");
+
         let message = format!("cannot use the record of the move of {} on `{host}`", entry.name);
         let failed = Finding::error("E0532", message)
             .help(format!("check that root can read and write `{FOLDER}` on that host"));

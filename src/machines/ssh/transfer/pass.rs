@@ -36,6 +36,7 @@ impl Transfer<'_> {
         if delta == Delta::default() {
             return Ok(0);
         }
+
         let mut receiver = target.start("receive").await?;
         meter.begin(Stage::Sending, Batch::total(&delta.batches));
         send(&delta, source.start("send").await?, &mut receiver, meter).await?;
@@ -74,6 +75,7 @@ async fn ask_for_digests(
     let answered = |line: &str| {
         batches.get(line.strip_prefix("batch ")?.split(' ').next()?.parse::<usize>().ok()?)
     };
+
     write_requests(&mut call, requests).await?;
     let mut lines = Vec::new();
     let keep = |line: String| {
@@ -83,7 +85,7 @@ async fn ask_for_digests(
     call.finish(keep).await.map(|()| lines)
 }
 
-/// A script reads all requests before it answers one, so this cannot deadlock.
+/// Sends all requests, followed by `end`. A script reads all of them before it answers, so this cannot deadlock.
 async fn write_requests(
     call: &mut Call,
     requests: impl Iterator<Item = String>,
@@ -105,6 +107,7 @@ async fn send(
     for (name, size) in &delta.resized {
         receiver.write(format!("resize {size} {name}\n").as_bytes()).await?;
     }
+
     let mut buffer = vec![0; BUFFER];
     for batch in &delta.batches {
         receiver.write(format!("write {batch}\n").as_bytes()).await?;
@@ -117,6 +120,7 @@ async fn send(
             meter.add(length);
         }
     }
+
     sender.finish(drop).await?;
     receiver.write(b"end\n").await
 }

@@ -1,4 +1,4 @@
-//! How far a copy is.
+//! Measures and reports the progress of a data copy.
 
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
@@ -12,7 +12,7 @@ use crate::machines::ssh::transfer::OnProgress;
 /// How often progress is reported.
 const INTERVAL: Duration = Duration::from_millis(100);
 
-/// How far a copy of a member's data is. It reads `sending 512.0 MiB of 1.0 GiB, 128.0 MiB/s, 4s left`.
+/// The progress of a copy of a member's data. Displays as `sending 512.0 MiB of 1.0 GiB, 128.0 MiB/s, 4s left`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CopyProgress {
     stage: Stage,
@@ -40,7 +40,7 @@ struct Count<'a> {
 }
 
 impl CopyProgress {
-    /// How many of so many parts of a bar are full.
+    /// Returns how many segments are filled in a progress bar of `parts` segments.
     pub fn parts_done(&self, parts: u8) -> u8 {
         let full = (self.done * u64::from(parts)).checked_div(self.total);
         full.and_then(|full| full.try_into().ok()).unwrap_or(parts)
@@ -51,6 +51,7 @@ impl fmt::Display for CopyProgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { stage, done, total, elapsed } = *self;
         write!(f, "{stage} {} of {}", Size(done), Size(total))?;
+
         let rate = (u128::from(done) * 1000).checked_div(elapsed.as_millis());
         let Some(rate @ 1..) = rate.and_then(|rate| u64::try_from(rate).ok()) else {
             return Ok(());

@@ -1,5 +1,5 @@
-//! Keeps a master for each host that is asked for. Logins run in the background, so a host that is off delays only the
-//! first observation.
+//! Keeps an ssh master connection open to each host in use. Logins run in the background, so a host that is off delays
+//! only the first observation.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,26 +14,28 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::machines::ssh::login::{FailedLogin, Login, Master, lost_connection};
 
-/// How much longer than three logins to another host a first login is waited for.
+/// The extra time that a first login gets, on top of three times the slowest successful login.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The pause before another login.
+/// The pause before a failed login is retried.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// The same if a key was not accepted. Tools such as fail2ban count those attempts.
+/// The pause before a retry if authentication failed. Tools such as fail2ban count those attempts.
 const RETRY_REJECTED: Duration = Duration::from_secs(60);
 
-/// By default, sshd on a jump host drops logins once ten are under way. One command may serve many clusters.
+/// Limits concurrent logins across all clusters of a command. By default, sshd on a jump host drops logins once ten are
+/// in progress.
 static TURNS: Semaphore = Semaphore::const_new(8);
 
-/// After this time a login gives up its turn. It has passed the jump host by then, and waits for a host that is off.
+/// How long a login may hold a permit of `TURNS`. By then it has passed the jump host, and is waiting for a host that
+/// is off.
 const TURN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct Logins {
     login: Arc<Login>,
     states: watch::Sender<States>,
-    /// Each keeps one master.
+    /// The background tasks, each of which keeps one master open.
     tasks: Mutex<JoinSet<()>>,
 }
 
@@ -52,16 +54,18 @@ impl Logins {
         Self { login, states: watch::Sender::default(), tasks: Mutex::default() }
     }
 
-    /// Begins a login if the host needs one, and waits for a first login unless that is much slower than the others.
-    /// `url` is what the host is needed for.
+    /// Starts a login if the host needs one, and waits for a first login unless it is much slower than the others.
+    /// `url` is the URL that the tunnel is needed for.
     pub(super) async fn log_in(&self, host: &str, url: &Url) {
         let _awaited = Awaited::new(host);
         self.begin(host, url);
+
         let first_began = |states: &States| match states.get(host) {
             Some(State::FirstLogin { began }) => Some(*began),
             _ => None,
         };
         let deadline = |states: &States| Some(first_began(states)? + GRACE + 3 * slowest(states)?);
+
         let mut states = self.states.subscribe();
         let known =
             states.wait_for(|states| first_began(states).is_none() || deadline(states).is_some());
@@ -108,9 +112,11 @@ impl Logins {
             }
             Some(_) => return,
         };
+
         let (login, states, host, url) =
             (Arc::clone(&self.login), self.states.clone(), host.to_owned(), url.clone());
         set(&states, &host, next);
+
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         while tasks.try_join_next().is_some() {}
         tasks.spawn(async move {
@@ -121,20 +127,23 @@ impl Logins {
     }
 }
 
-/// Logs in, and returns why the host has no master once it has none.
+/// Logs in and keeps the master open. Returns the reason when the login fails or the connection ends.
 async fn keep(login: &Login, states: &watch::Sender<States>, host: &str, url: &Url) -> FailedLogin {
     let (began, mut attempt) = (Instant::now(), Box::pin(login.master(host)));
     let turn = TURNS.acquire().await;
     let early = timeout(TURN, &mut attempt).await;
     drop(turn);
+
     let (master, control) = match if let Ok(early) = early { early } else { attempt.await } {
         Ok(opened) => opened,
         Err(why) => return why,
     };
+
     if let Some(port) = url.port() {
         master.await_session(port).await;
     }
     set(states, host, State::Open { master: Arc::new(master), took: began.elapsed() });
+
     control.closed().await;
     lost_connection(host).into()
 }

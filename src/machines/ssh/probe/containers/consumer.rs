@@ -1,4 +1,4 @@
-//! Asks the host's own compose or podman what it makes of a member's files.
+//! Validates a member's compose or Quadlet files with the host's own compose or podman.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 
@@ -11,7 +11,8 @@ use crate::machines::ssh::probe::installation::Installation;
 use crate::machines::ssh::probe::session::{Answer, question};
 
 impl Installation {
-    /// `edited` has the files that a start would write.
+    /// Builds the probe command that has compose or podman validate the files. `edited` holds those that a start would
+    /// write.
     pub(in crate::machines::ssh::probe) fn consumer_question(
         &self,
         edited: &[FileWrite],
@@ -27,6 +28,7 @@ impl Installation {
         }
     }
 
+    /// Adds the result of the validation by compose or podman to the facts.
     pub(in crate::machines::ssh::probe) fn add_consumer_answer(
         &self,
         facts: &mut HostFacts,
@@ -37,6 +39,7 @@ impl Installation {
                 .get(token)
                 .map(|file| NotUnderstood { file: file.to_owned(), why: why.to_owned() })
         };
+
         facts.faults.extend(fault(
             "no-unit",
             "podman makes no unit of it; `podman-system-generator --dryrun` says why",
@@ -52,6 +55,7 @@ impl Installation {
                 "with the new text, `docker compose config` fails, or compose is not installed",
             );
         }
+
         if let Self::Container(own) = self {
             facts.recreation = own.recreation(answer);
         }
@@ -64,6 +68,7 @@ impl StandaloneInstallation {
         let ask = |function, first: Vec<String>| {
             question(function, first.into_iter().chain(project.options()))
         };
+
         let mut all = Vec::new();
         if !self.is_absent {
             all.push(ask("compose_check", vec![project.files.join(", "), service.clone()]));
@@ -80,15 +85,18 @@ impl StandaloneInstallation {
                 [&existing.id, self.stored.as_ref().ok()?.get(&Key::IMAGE)?],
             ));
         }
+
         Some(all.join("\n"))
     }
 
+    /// Works out whether `compose up` would recreate the existing container, and what that would lose.
     fn recreation(&self, answer: &Answer) -> Option<Recreation> {
         let (Source::Compose(_, next), Some(existing)) =
             (&self.source, self.contained.existing.first())
         else {
             return None;
         };
+
         let is_mount = |path: &&str| existing.mounts.iter().any(|mount| mount.container == *path);
         let changed: Vec<_> = answer.all("A").chain(answer.all("C")).collect();
         let is_folder = |path: &&str| {
@@ -103,6 +111,7 @@ impl StandaloneInstallation {
             .map(str::to_owned)
             .collect();
         files.sort();
+
         Some(Recreation {
             is_due: answer.get("hash") != existing.label("com.docker.compose.config-hash")
                 || answer.get("image") != Some(&existing.image_id),
@@ -112,12 +121,14 @@ impl StandaloneInstallation {
         })
     }
 
+    /// Lists what the existing container has, but one recreated from the compose file would lack.
     fn losses(&self, existing: &RawContainer, next: &Surroundings) -> Vec<String> {
         let (now, spec) = (&existing.surroundings, &self.contained.spec);
         let mut losses = Vec::new();
         for name in now.networks.iter().filter(|name| !next.networks.contains(name)) {
             losses.push(format!("the network `{name}`"));
         }
+
         let ContainerSpec { mounts, volumes, published_ports, .. } = &existing.spec;
         for mount in mounts.iter().filter(|mount| !spec.mounts.contains(mount)) {
             losses.push(format!("its mount at `{}`", mount.container));
@@ -130,12 +141,14 @@ impl StandaloneInstallation {
         for port in published_ports.iter().filter(|port| !spec.published_ports.contains(port)) {
             losses.push(format!("the port {port}"));
         }
+
         if now.restart_policy != "no" && !next.restart_policy.starts_with(&now.restart_policy) {
             losses.push(format!("the restart policy `{}`", now.restart_policy));
         }
         if now.has_limits && !next.has_limits {
             losses.push("its limits of memory and CPU".to_owned());
         }
+
         losses
     }
 }

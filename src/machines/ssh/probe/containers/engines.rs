@@ -1,4 +1,4 @@
-//! What Docker and podman say about a host. Both answer in nearly the same JSON, which Docker also keeps in its files.
+//! Parses what Docker and podman report about a host. Both print nearly the same JSON, which Docker also keeps on disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,13 +15,13 @@ use crate::machines::ssh::probe::session::Answer;
 pub(in crate::machines::ssh::probe) struct Engines {
     /// The engines that are installed, and whether each answers.
     pub is_up: BTreeMap<Engine, bool>,
-    /// The folder in which each keeps its containers.
+    /// The directory in which each engine keeps its containers.
     pub stores: BTreeMap<Engine, String>,
-    /// The containers that may run a member. Those of the kubelet are left to their manifests.
+    /// The containers that may run a member. The kubelet's are excluded, because they are found by their manifests.
     pub containers: Vec<RawContainer>,
-    /// The folders with a compose file that mentions etcd.
+    /// The directories with a compose file that mentions etcd.
     pub compose_folders: BTreeSet<String>,
-    /// The folder of each volume that was asked for. `None`: it has none that lasts.
+    /// The host directory of each volume that was looked up, or `None` if the volume has no permanent one.
     pub volumes: BTreeMap<(Engine, String), Option<String>>,
 }
 
@@ -31,7 +31,7 @@ pub(in crate::machines::ssh::probe) struct RawContainer {
     pub image_id: String,
     pub spec: ContainerSpec,
     pub command: ContainerCommand,
-    /// All that it mounts now, anonymous volumes too.
+    /// The container's current mounts, including anonymous volumes.
     pub mounts: Vec<Mount>,
     pub is_removed_at_stop: bool,
     is_running: bool,
@@ -52,6 +52,7 @@ impl Engines {
             };
             engines.is_up.insert(engine, record.get("up").is_some());
             engines.stores.extend(record.get("store").map(|store| (engine, store.to_owned())));
+
             let all = record.all("container").filter_map(|json| serde_json::from_str(json).ok());
             let is_member = |container: &RawContainer| {
                 let holds_database = processes.iter().any(|process| container.has(process));
@@ -65,10 +66,12 @@ impl Engines {
                 record.all("compose").filter_map(|file| Some(file.rsplit_once('/')?.0.to_owned())),
             );
         }
+
         engines
     }
 
-    /// Where a process's path is on the host. Outside of a known container, it is taken as it is.
+    /// Translates a path that a process sees into a host path. It is unchanged unless the process is in a known
+    /// container.
     pub(in crate::machines::ssh::probe) fn host_path(
         &self,
         process: &RawProcess,
@@ -90,6 +93,7 @@ impl RawContainer {
         if arguments == [program.as_str()] {
             arguments.clear();
         }
+
         let bindings =
             items(json, "/HostConfig/PortBindings").into_iter().flat_map(|port| items(port, ""));
         let mut spec = ContainerSpec {
@@ -108,6 +112,7 @@ impl RawContainer {
             working_dir: text(json, "/Config/WorkingDir"),
             extra_hosts: texts(json, "/HostConfig/ExtraHosts"),
         };
+
         let mut mounts = Vec::new();
         for mount in [items(json, "/Mounts"), items(json, "/MountPoints")].concat() {
             let container = text(mount, "/Destination")?;
@@ -125,9 +130,11 @@ impl RawContainer {
                 });
             }
         }
+
         // Docker lists them in any order, and a plan must not depend on that.
         spec.mounts.sort_by_key(|mount| mount.container.clone());
         spec.volumes.sort_by_key(|volume| volume.container.clone());
+
         let is_set = |at| json.pointer(at).is_some_and(|value| value == true);
         Some(Self {
             id: text(json, "/Id").or_else(|| text(json, "/ID"))?,
@@ -148,13 +155,13 @@ impl RawContainer {
         })
     }
 
-    /// With `--cgroups=disabled`, only the pid shows it.
+    /// Whether the process runs in this container. With `--cgroups=disabled`, only the pid shows that.
     pub(in crate::machines::ssh::probe) fn has(&self, process: &RawProcess) -> bool {
         process.cgroups.contains(&self.id)
             || (process.is_contained && self.pid == Some(process.pid.into()))
     }
 
-    /// Whether it runs, or its engine may start it.
+    /// Whether the container is running, or its engine may restart it.
     pub(super) fn is_in_use(&self) -> bool {
         self.is_running || self.surroundings.restart_policy != "no"
     }
@@ -169,7 +176,8 @@ impl RawContainer {
         self.labels.get(name)?.as_str()
     }
 
-    /// The service that it was made from. podman-compose sets these labels too, but is another program.
+    /// Returns the Docker Compose service that created the container. podman-compose sets the same labels, but is a
+    /// different program and does not count.
     pub(super) fn compose(&self) -> Option<Compose> {
         let label = |name: &str| self.label(&format!("com.docker.compose.{name}"));
         let directory = label("project.working_dir")
@@ -179,6 +187,7 @@ impl RawContainer {
             all.map(|file| std::path::Path::new(directory).join(file).display().to_string())
                 .collect()
         };
+
         let project = ComposeProject {
             name: label("project")?.to_owned(),
             directory: directory.to_owned(),
@@ -204,8 +213,10 @@ fn surroundings(json: &Value) -> Surroundings {
     }
 }
 
-/// Reads the answer to `volume`. One with a driver or options is mounted only while a container uses it, unless it
-/// merely stands for a folder.
+/// Parses a volume's host directory from the answer to `volume`.
+///
+/// Returns `None` for a volume with another driver or a device, which is mounted only while a container uses it, unless
+/// it is a bind mount of a directory.
 pub(in crate::machines::ssh::probe) fn volume_folder(answer: &Answer) -> Option<String> {
     let Some(json) = answer.get("volume") else { return answer.get("folder").map(str::to_owned) };
     let json = serde_json::from_str(json).ok()?;
@@ -218,7 +229,7 @@ pub(in crate::machines::ssh::probe) fn volume_folder(answer: &Answer) -> Option<
     }
 }
 
-/// `None` also for an empty text.
+/// Returns the string at a JSON pointer, or `None` if it is missing or empty.
 pub(super) fn text(json: &Value, at: &str) -> Option<String> {
     json.pointer(at)?.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
 }
@@ -227,7 +238,7 @@ fn texts(json: &Value, at: &str) -> Vec<String> {
     items(json, at).into_iter().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-/// The values of a list or a mapping.
+/// Returns the values of the array or object at a JSON pointer.
 fn items<'j>(json: &'j Value, at: &str) -> Vec<&'j Value> {
     match json.pointer(at) {
         Some(Value::Array(list)) => list.iter().collect(),

@@ -20,22 +20,24 @@ pub(in crate::machines::ssh::probe) struct Image {
 }
 
 impl Contained {
-    /// `None`: the host lacks the image, or its engine is down.
+    /// Inspects the image that the next start would use. Returns `None` if the host lacks it, or the engine is down.
     pub(in crate::machines::ssh::probe) async fn image(
         &self,
         session: &Session<'_>,
         facts: &HostFacts,
         name: Option<&str>,
     ) -> Result<Option<Image>, Finding> {
-        // A container that is never made anew keeps its image, whatever has become of the tag.
+        // A container that is never recreated keeps its image, even if the tag has moved.
         let is_kept = name.is_none()
             || matches!(&facts.supervisor, Supervisor::Engine(Standalone { compose: None, .. }));
         let kept =
             self.existing.first().filter(|_| is_kept).map(|existing| existing.image_id.as_str());
         let Some(name) = kept.or(name).filter(|_| self.facts.is_engine_up) else { return Ok(None) };
+
         let answer =
             session.ask_one(question("image", [&self.spec.engine.to_string(), name])).await?;
         let json: Value = serde_json::from_str(&answer.0).unwrap_or_default();
+
         let programs = [
             self.spec.entrypoint.clone(),
             text(&json, "/Config/Entrypoint/0"),
@@ -51,7 +53,8 @@ impl Contained {
         }))
     }
 
-    /// The question that runs `--version` with these flags. A running process of the same image saves a container.
+    /// Builds the probe command that runs the image's etcd with `--version` and these flags. If a process of the same
+    /// image is running, no container needs to be started.
     pub(in crate::machines::ssh::probe) fn version(
         &self,
         image: &Image,
@@ -66,7 +69,7 @@ impl Contained {
         question("version_in_image", first.into_iter().chain(flags))
     }
 
-    /// The running etcd, if it is the one in this image.
+    /// Returns the running etcd process, if it was started from this image.
     pub(in crate::machines::ssh::probe) fn process_of<'a>(
         &self,
         image: &Image,
@@ -78,7 +81,7 @@ impl Contained {
 }
 
 impl Image {
-    /// The image decides the user and the working directory, unless the container names its own.
+    /// Fills in the container's user and working directory from the image, unless the container sets its own.
     pub(in crate::machines::ssh::probe) fn add_defaults(&self, supervisor: &mut Supervisor) {
         let container = match supervisor {
             Supervisor::Engine(Standalone { container, .. }) => container,
@@ -89,11 +92,13 @@ impl Image {
         container.working_dir.clone_from(&self.working_dir);
     }
 
-    /// An entry point other than etcd may do anything with the settings, so they count as unknown. It is never run.
+    /// Marks the settings as not understood if the entry point is not etcd, because it may do anything with them. The
+    /// probe never runs such an entry point.
     pub(in crate::machines::ssh::probe) fn judge_entry_point(&self, facts: &mut HostFacts) {
         if is_etcd(&self.program) {
             return;
         }
+
         if self.program.contains("/bitnami/") {
             facts.unsupported = facts.unsupported.or(Some(Unsupported::Bitnami));
         }
@@ -108,7 +113,8 @@ impl Image {
 }
 
 impl Installation {
-    /// Without a container, only the image shows where a relative data directory is.
+    /// Reads the working directory from the image if the data directory is relative. Without an existing container,
+    /// only the image shows it.
     pub(in crate::machines::ssh::probe) async fn read_working_dir(
         &mut self,
         session: &Session<'_>,
@@ -118,6 +124,7 @@ impl Installation {
         let Some(image) = stored.get(&Key::IMAGE).filter(|_| is_relative).map(str::to_owned) else {
             return Ok(());
         };
+
         let container = match self {
             Self::Container(own) => &mut own.contained.facts,
             Self::Unit { container: Some(own), .. } => &mut own.facts,

@@ -1,4 +1,4 @@
-//! Finds what makes each container of etcd on a host: a unit, a compose file, or nothing but its engine.
+//! Finds what manages each etcd container on a host: a unit, a compose file, or only its engine.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use crate::evidence::hosts::{Compose, Container};
 use crate::machines::ssh::probe::installation::Installation;
 
 impl Engines {
-    /// Gives each unit its container, and adds the containers that no unit has. `inherited` has the projects of peers.
+    /// Assigns containers to the units that run them, and adds an installation for each compose service and each
+    /// remaining container. `inherited` holds the compose files copied from peers.
     pub(in crate::machines::ssh::probe) fn add_to(
         &self,
         installations: &mut Vec<Installation>,
@@ -30,6 +31,7 @@ impl Engines {
             let own = unclaimed.extract_if(.., |existing| is_made_by(existing, spec, &state.names));
             *container = Some(self.contained(spec.clone(), own.collect()).into());
         }
+
         for project in self.projects(inherited, files) {
             let is_absent = project.files.iter().any(|file| files.is_assumed(file));
             // A new container from a file that is not understood might lose settings. The existing one is used instead.
@@ -48,6 +50,7 @@ impl Engines {
                 ));
             }
         }
+
         for existing in unclaimed {
             let contained = self.contained(existing.spec.clone(), vec![existing.clone()]);
             let mut wrappers =
@@ -59,6 +62,7 @@ impl Engines {
                     } if starts(service, &existing, files) => Some(slot),
                     _ => None,
                 });
+
             match slot {
                 Some(slot) => *slot = Some(contained.into()),
                 None => installations.push(Installation::Container(
@@ -68,17 +72,20 @@ impl Engines {
         }
     }
 
-    /// A project that has the name of one with a container is left out: `compose up` would replace that container.
+    /// Lists the host's compose projects. Skips one that has the same name as the project of an existing container,
+    /// because `compose up` would replace that container.
     fn projects(&self, inherited: &[ComposeTemplate], files: &Files) -> Vec<ComposeProject> {
         let labelled =
             self.containers.iter().filter_map(|existing| Some(existing.compose()?.project));
         let labelled: Vec<_> = labelled.collect();
+
         let inherited = inherited.iter().map(|template| &template.compose.project);
         let folders =
             self.compose_folders.iter().chain(inherited.clone().map(|project| &project.directory));
         let found = folders.filter_map(|folder| ComposeProject::in_directory(folder, files));
         let others = found.chain(inherited.cloned());
         let others = others.filter(|other| labelled.iter().all(|own| own.name != other.name));
+
         let mut seen = BTreeSet::new();
         labelled
             .iter()
@@ -97,6 +104,7 @@ impl Engines {
         let ComposeService { name, container, surroundings, stored, faults } = service;
         let is_own = |made: Compose| made.project.name == project.name && made.service == name;
         let own = unclaimed.extract_if(.., |existing| existing.compose().is_some_and(is_own));
+
         // Compose finds its containers by their labels, and another container may have taken the name.
         let mut contained =
             self.contained(ContainerSpec { name: None, ..container }, own.collect());
@@ -129,6 +137,7 @@ impl Engines {
                 None => drop(unreliable.insert(container)),
             }
         }
+
         // The scripts take these as plain words. An engine accepts no other name.
         let is_valid = |name: &String| {
             !name.starts_with('-')
@@ -155,7 +164,7 @@ impl Engines {
     }
 }
 
-/// Whether a container comes from a unit with these names, which would make one like `spec`.
+/// Whether a container was created by the unit with these names, whose command describes `spec`.
 fn is_made_by(existing: &RawContainer, spec: &ContainerSpec, unit: &[String]) -> bool {
     let is_labelled = existing
         .label("PODMAN_SYSTEMD_UNIT")
@@ -168,8 +177,8 @@ fn is_made_by(existing: &RawContainer, spec: &ContainerSpec, unit: &[String]) ->
     existing.spec.engine == spec.engine && existing.compose().is_none() && (is_labelled || is_alike)
 }
 
-/// Whether a unit that is not understood has the words with which it would start this container. A unit for backups
-/// names the container too, but only to run a tool in it.
+/// Guesses from the words in its files whether a unit that is not understood starts this container. A backup unit does
+/// not count: it names the container only to run a tool in it.
 fn starts(service: &Service, existing: &RawContainer, files: &Files) -> bool {
     let texts = service
         .files
@@ -180,6 +189,7 @@ fn starts(service: &Service, existing: &RawContainer, files: &Files) -> bool {
     let words: BTreeSet<_> = lines
         .flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && !"_.-".contains(c)))
         .collect();
+
     let is_named = existing.spec.name.as_deref().is_some_and(|name| words.contains(name));
     let shares_mount =
         existing.spec.mounts.iter().any(|mount| service.named_paths.contains(&mount.host));

@@ -5,10 +5,10 @@ use crate::config::{ComposeProject, File, Files};
 use crate::evidence::hosts::Compose;
 use crate::plan::host_settings::Renaming;
 
-/// The fields in which a peer's name or address means that peer on every host.
+/// The compose fields that are never renamed, because a peer's name or address in them means that peer on every host.
 const ABOUT_OTHERS: [&str; 4] = ["dns", "dns_search", "extra_hosts", "image"];
 
-/// A project of one file, with only the peer's service. It may hold secrets.
+/// A single-file compose project that contains only a peer's etcd service. It may hold secrets.
 #[derive(Clone)]
 pub(in crate::machines::ssh) struct ComposeTemplate {
     pub(super) compose: Compose,
@@ -30,7 +30,8 @@ impl ComposeTemplate {
         Some(Self { compose, text: project.template(service, files).ok()? })
     }
 
-    /// The same for another host. What one of the `others` has too is not this peer's own, and stays as it is.
+    /// Adapts the template to another host by replacing the peer's name and addresses. Text that one of the `others`
+    /// has too is not specific to this peer, and is kept.
     pub(in crate::machines::ssh::probe) fn renamed(
         &self,
         renaming: &Renaming,
@@ -48,6 +49,7 @@ impl ComposeTemplate {
                 |other: &&Self| other.text.split_inclusive('\n').any(|theirs| theirs == line);
             own(line, ABOUT_OTHERS.contains(&field) || others.iter().any(has_line))
         });
+
         let ComposeProject { name, directory, files, .. } = &self.compose.project;
         let is_shared = others.iter().any(|other| other.compose.project == self.compose.project);
         let project = ComposeProject {
@@ -56,12 +58,14 @@ impl ComposeTemplate {
             files: files.iter().map(|file| own(file, is_shared)).collect(),
             env_files: Vec::new(),
         };
+
         let service = &self.compose.service;
         let service = own(service, others.iter().any(|other| other.compose.service == *service));
         Self { compose: Compose { project, service }, text: lines.collect() }
     }
 
-    /// Lets readers see the file as if it were there, unless the host has a compose file of its own in that place.
+    /// Adds the template to `files` as if it were on the host, unless the host has its own compose file in that
+    /// directory.
     pub(in crate::machines::ssh::probe) fn stand_in(&self, files: &mut Files) {
         let Some(path) = self.compose.project.files.first() else { return };
         if files.get(path).is_none()
