@@ -21,11 +21,12 @@ const DAY: i64 = 24 * 60 * 60;
 /// How many days before a certificate expires the warnings begin.
 pub(crate) const WARNING_DAYS: i64 = 30;
 
-/// Running members keep the CA file that they loaded at startup, so they would reject a member that is restarted alone.
+/// The hint for an expired CA. Running members keep the CA file that they loaded at startup, so they would reject a
+/// member that is restarted alone.
 pub(crate) const AFTER_THE_CA: &str =
     "put a new CA and its certificates on all hosts, then manually restart all members at once";
 
-/// What handshakes and local files have shown. Whatever is absent is unknown.
+/// The certificates found in TLS handshakes and local files. An absent value is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Certificates {
@@ -40,21 +41,21 @@ pub struct Certificates {
     /// The peer certificate that the topology file names for a member, if the file is on this machine.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) at_next_start: BTreeMap<Name, NextStart>,
-    /// What the peer certificate lacks that each member shows.
+    /// The names and key usages that each member's current peer certificate lacks.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) lacking: BTreeMap<MemberId, BTreeSet<Lack>>,
-    /// What the certificates that a member will start with are certain to lack.
+    /// The names and key usages that each member's certificates are certain to lack at its next start.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) lacking_next: BTreeMap<Name, BTreeSet<Lack>>,
 }
 
-/// What a member will find in the files that it starts with.
+/// The state of the certificate files that a member will load at its next start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum NextStart {
-    /// This certificate, and its key.
+    /// The files hold this certificate and its key.
     Certificate(Validity),
-    /// Nothing that it can load, for this reason.
+    /// The files cannot be loaded, for this reason.
     Unusable(Text),
 }
 
@@ -62,7 +63,7 @@ pub(crate) enum NextStart {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct InUse {
     pub kind: Kind,
-    /// The member that has shown it; absent for a CA, and for etcdplan's own.
+    /// The member that presented the certificate. Absent for a CA, and for etcdplan's client certificate.
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
     /// Whether it is a CA of a peer certificate.
@@ -90,25 +91,25 @@ pub(crate) struct InUse {
 #[strum(serialize_all = "lowercase")]
 #[schemars(rename = "CertificateKind")]
 pub(crate) enum Kind {
-    /// A member shows it to clients.
+    /// A certificate that a member presents to clients.
     Server,
-    /// A member shows it to other members.
+    /// A certificate that a member presents to other members.
     Peer,
-    /// etcdplan shows it to members.
+    /// The certificate that etcdplan presents to members.
     Client,
-    /// It has signed one of the others.
+    /// A CA that signed one of the other certificates.
     Ca,
 }
 
 /// The dates of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Validity {
-    /// The URL or the file that has it.
+    /// The URL or file where the certificate was found.
     pub source: Text,
     pub subject: Text,
-    /// The first moment at which it is valid, in seconds since 1970.
+    /// The start of the validity period, in seconds since 1970.
     pub begins: i64,
-    /// The last such moment.
+    /// The end of the validity period, in seconds since 1970.
     pub expires: i64,
 }
 
@@ -127,8 +128,10 @@ impl Certificates {
         if kind == Kind::Peer && last.is_automatic() {
             return;
         }
+
         let validity = Validity::new(last, source);
         self.in_use.push(InUse { kind, member_id, signs_peers: false, validity });
+
         let mut pool: Vec<_> = sent.iter().map(|candidate| (candidate, source)).collect();
         pool.extend(named.iter().map(|(candidate, file)| (candidate, *file)));
         // A certificate may have the same name as its CA, so only the key shows that it is not self-signed.
@@ -139,6 +142,7 @@ impl Certificates {
             else {
                 return;
             };
+
             self.add_ca(Validity::new(issuer, source), kind == Kind::Peer);
             if issuer.is_issued_by(issuer) {
                 return;
@@ -152,6 +156,7 @@ impl Certificates {
             let Validity { subject, expires, .. } = &known.validity;
             known.kind == Kind::Ca && *subject == validity.subject && *expires == validity.expires
         };
+
         match self.in_use.iter_mut().find(is_same) {
             Some(known) => known.signs_peers |= signs_peers,
             None => {
@@ -160,7 +165,7 @@ impl Certificates {
         }
     }
 
-    /// A CA of the peer certificates that has expired.
+    /// Returns a CA of the peer certificates that has expired.
     pub(crate) fn expired_peer_ca(&self, now: i64) -> Option<&Validity> {
         self.in_use
             .iter()
@@ -168,14 +173,14 @@ impl Certificates {
             .map(|authority| &authority.validity)
     }
 
-    /// The certificates that a member shows to its peers.
+    /// Returns the certificates that a member shows to its peers.
     pub(crate) fn of_peer(&self, id: MemberId) -> impl Iterator<Item = &Validity> {
         let own = self.in_use.iter().filter(move |certificate| certificate.member_id == Some(id));
         own.filter(|certificate| certificate.kind == Kind::Peer)
             .map(|certificate| &certificate.validity)
     }
 
-    /// Forgets what a member has shown to its peers.
+    /// Discards all evidence about a member's current peer certificate.
     pub(crate) fn forget_peer(&mut self, id: MemberId) {
         self.unusable.remove(&id);
         self.lacking.remove(&id);
@@ -190,9 +195,11 @@ impl Certificates {
         });
     }
 
-    /// One warning for each kind and day, the earliest first.
+    /// Returns the warnings for unusable, unsuitable and expiring certificates. The last are grouped by kind and day,
+    /// earliest first.
     pub(crate) fn warnings(&self, live: &Observation) -> Vec<Finding> {
         let Some(now) = seconds(&live.observed_at) else { return Vec::new() };
+
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         let expires_soon = |used: &&InUse| used.validity.days_left(now) < WARNING_DAYS;
         for certificate in self.in_use.iter().filter(expires_soon) {
@@ -202,6 +209,7 @@ impl Certificates {
                 .or_default()
                 .push(certificate);
         }
+
         let unusable = self.unusable.iter().filter_map(|(id, url)| {
             let message = format!("{} shows no certificate to its peers", live.member(*id)?);
             let finding = Finding::warning("W0362", message)
@@ -212,17 +220,20 @@ impl Certificates {
         let unfit = [Lack::Name, Lack::ServerAuth, Lack::ClientAuth]
             .into_iter()
             .filter_map(|lack| self.warning_of(lack, live));
+
         unusable
             .chain(unfit)
             .chain(groups.values().filter_map(|group| warning(group, live, now)))
             .collect()
     }
 
+    /// Returns one warning for all members whose peer certificate has this defect.
     fn warning_of(&self, lack: Lack, live: &Observation) -> Option<Finding> {
         let members = self.lacking.iter().filter(|(_, lacks)| lacks.contains(&lack));
         let mut names: Vec<_> =
             members.filter_map(|(id, _)| Some(live.member(*id)?.to_string())).collect();
         names.sort();
+
         let mut finding = Finding::warning(
             "W0364",
             format!("the peer certificate of {} {lack}", names.join(", ")),
@@ -242,12 +253,12 @@ impl Validity {
         Self { source: source.into(), subject: subject.name.as_str().into(), begins, expires }
     }
 
-    /// Whole days until it expires. Negative once it has.
+    /// Returns the whole days until the certificate expires, or a negative number if it has expired.
     pub(crate) const fn days_left(&self, now: i64) -> i64 {
         self.expires.saturating_sub(now).div_euclid(DAY)
     }
 
-    /// Why it is not valid now.
+    /// Returns the reason why the certificate is not valid at `now`, if any.
     pub(crate) fn fault(&self, now: i64) -> Option<String> {
         if self.expires < now {
             return Some(format!("expired at {}", date(self.expires)));
@@ -256,6 +267,7 @@ impl Validity {
     }
 }
 
+/// Builds the warning for certificates of one kind that expire on the same day.
 fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
     let first = group.iter().min_by_key(|certificate| certificate.validity.expires)?;
     let members = group
@@ -264,6 +276,7 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
     let mut members: Vec<_> = members.collect();
     members.sort_by_key(|name| (name.len(), name.clone()));
     members.dedup();
+
     let (what, help) = match first.kind {
         Kind::Server | Kind::Peer => {
             let help = Text::from(Remedy::RenewInPlace);
@@ -278,6 +291,7 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
             ("a CA certificate".to_owned(), help.into())
         }
     };
+
     let day: String =
         date(first.validity.expires).chars().take_while(|character| *character != 'T').collect();
     let finding = match first.validity.days_left(now) {
@@ -286,6 +300,7 @@ fn warning(group: &[&InUse], live: &Observation, now: i64) -> Option<Finding> {
         1 => Finding::warning("W0360", format!("{what} expires on {day}, in 1 day")),
         days => Finding::warning("W0360", format!("{what} expires on {day}, in {days} days")),
     };
+
     let mut evidence: Vec<_> = group.iter().map(|certificate| &certificate.validity).collect();
     evidence.sort_by_key(|validity| validity.source.as_str());
     let evidence = evidence.into_iter().map(|Validity { source, subject, expires, .. }| {

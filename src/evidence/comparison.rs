@@ -33,11 +33,11 @@ pub struct Comparison {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct DataGroup {
     pub(crate) members: BTreeSet<MemberId>,
-    /// What one of them reported.
+    /// The data state that one member of the group reported.
     pub(crate) evidence: Text,
 }
 
-/// Members hold different data. None joins until all have left whose data is not the trusted one.
+/// A proven difference between the members' data. No member may join until all members with untrusted data have left.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Divergence {
@@ -51,7 +51,7 @@ pub(crate) struct Divergence {
 pub struct Verification {
     /// The differences that were found.
     pub comparison: Comparison,
-    /// Absent unless all voters that answer, and at least two, gave the same hash of the same revisions.
+    /// The agreement, if all voters that answer, and at least two, gave the same hash of the same revisions.
     pub agreement: Option<Agreement>,
     /// The voters whose hash equals that of another voter.
     pub matched: BTreeSet<MemberId>,
@@ -62,18 +62,19 @@ pub struct Verification {
 /// Members that have the same keys and the same history up to a revision.
 #[derive(Clone, Debug, Serialize)]
 pub struct Agreement {
-    /// That revision.
+    /// The revision at which the hashes were compared.
     pub revision: u64,
-    /// Those members.
+    /// The members whose hashes match.
     pub members: BTreeSet<MemberId>,
 }
 
 impl Verification {
-    /// `verified: 3 of 3 members agree at revision 183204`, or why not.
+    /// Returns the result as one line, such as `verified: 3 of 3 members agree at revision 183204`.
     pub(crate) fn verdict(&self, live: &Observation) -> String {
         let Some(Agreement { revision, members }) = &self.agreement else {
             return format!("not verified: {}", self.obstacle(live));
         };
+
         let others = live.members.iter().filter(|member| !members.contains(&member.id));
         let others = others.map(|member| match (member.role, member.health) {
             (Role::Learner, _) => format!("; {member} is a learner, which gives no hash"),
@@ -83,7 +84,7 @@ impl Verification {
         format!("verified: {agree} of {all} members agree at revision {revision}{others}")
     }
 
-    /// Why there is no agreement.
+    /// Explains why the data could not be verified.
     pub(crate) fn obstacle(&self, live: &Observation) -> String {
         let Comparison { groups, unchecked, .. } = &self.comparison;
         if groups.len() > 1 {
@@ -101,7 +102,8 @@ impl Verification {
 }
 
 impl Comparison {
-    /// The difference that was found, with the member that `--trust` names by its name or id.
+    /// Returns the divergence that was found, if any. `trust` is the value of `--trust`, and must be the name or id of
+    /// one compared voter.
     pub(crate) fn divergence(
         &self,
         live: &Observation,
@@ -112,6 +114,7 @@ impl Comparison {
         if found.is_none() {
             self.check_is_complete(name)?;
         }
+
         let was_compared = |voter: &&LiveMember| match &found {
             Some(found) => found.group_of(voter.id).is_some(),
             None => matches!(voter.health, Health::Healthy | Health::Isolated | Health::Corrupt),
@@ -128,15 +131,18 @@ impl Comparison {
             return Err(Finding::refusal(code::UNKNOWN_NAME, message)
                 .help(format!("name one of these: {voters}")));
         };
+
         let trust = Some(member.id);
         Ok(found.map(|found| Divergence { trust, ..found }))
     }
 
-    /// `--trust` says that the data differs. Unless a full comparison disproves that, nobody knows who may lead.
+    /// Refuses `--trust` after an incomplete comparison. The flag claims that the data differs, so unless a full
+    /// comparison disproves that, it is unknown who may lead.
     fn check_is_complete(&self, trusted: &str) -> Result<(), Finding> {
         if !self.by_revision_only && self.unchecked.is_empty() {
             return Ok(());
         }
+
         let message =
             format!("`--trust {trusted}` needs the members' hashes, which were not compared");
         Err(Finding::refusal("E0339", message)
@@ -144,7 +150,7 @@ impl Comparison {
             .help("run the command against the live cluster, without `--no-verify`, as a user with the `root` role"))
     }
 
-    /// The difference that was found, if the majority is to be trusted.
+    /// Returns the divergence that was found, if any, with the majority as the trusted side.
     pub(crate) fn by_majority(&self) -> Option<Divergence> {
         (self.groups.len() > 1).then(|| Divergence { groups: self.groups.clone(), trust: None })
     }
@@ -157,7 +163,7 @@ impl Comparison {
         })
     }
 
-    /// Says what was not compared.
+    /// Returns a warning that lists what could not be compared, if anything.
     pub(crate) fn warning(&self) -> Option<Finding> {
         let finding = Finding::warning("W0339", "the members' data could not be compared in full");
         (!self.unchecked.is_empty())
@@ -166,12 +172,14 @@ impl Comparison {
 }
 
 impl Divergence {
-    /// The members whose data is trusted, if there are any. A voter that was not compared counts towards no majority.
+    /// Returns the members whose data is trusted, if there are any. A voter that was not compared counts towards no
+    /// majority.
     pub(crate) fn trusted<'l>(&self, live: &'l Observation) -> Vec<&'l LiveMember> {
         let is_majority = |group: &&DataGroup| {
             let healthy = group.listed(live).filter(|member| member.role == Role::Voter).count();
             Standing { healthy, ..live.standing() }.has_quorum()
         };
+
         let group = match self.trust {
             Some(member) => self.group_of(member),
             None => self.groups.iter().find(is_majority),
@@ -179,14 +187,15 @@ impl Divergence {
         group.into_iter().flat_map(|group| group.listed(live)).collect()
     }
 
-    /// All other members that were compared.
+    /// Returns the compared members whose data is not trusted.
     pub(crate) fn differing<'l>(&self, live: &'l Observation) -> Vec<&'l LiveMember> {
         let trusted = self.trusted(live);
         let compared = self.groups.iter().flat_map(|group| group.listed(live));
         compared.filter(|member| !trusted.contains(member)).collect()
     }
 
-    /// The cluster as a backup sees it: only members with trusted data answer, if there are any.
+    /// Narrows an observation to the members that a backup may come from: those with trusted data, or all if none is
+    /// trusted.
     pub(crate) fn backup_sources(&self, live: &Observation) -> Observation {
         let (trusted, mut sources) = (self.trusted(live), live.clone());
         if !trusted.is_empty() {
@@ -209,6 +218,7 @@ impl Divergence {
                     .run(Flag::Trust.and(Flag::Replace(Members::OTHERS))),
             );
         }
+
         let has_alarm = trusted.iter().all(|member| member.health == Health::Corrupt);
         let others = names(differing.clone(), ", ");
         let message = format!("the data of {others} differs from that of {}", names(trusted, ", "));
@@ -218,6 +228,7 @@ impl Divergence {
             )
             .run(Flag::Replace(Members::named(differing))),
         );
+
         if has_alarm {
             return finding
                 .help("the alarm is on the members with the trusted data, so disarm it first: `etcdctl alarm disarm`");
@@ -231,7 +242,7 @@ impl Divergence {
         )
     }
 
-    /// A line for each group.
+    /// Returns one line for each group, with its members and what they reported.
     pub(crate) fn evidence(&self, live: &Observation) -> Vec<String> {
         let describe = |group: &DataGroup| {
             format!("{}: {}", names(group.listed(live), ", "), group.evidence.as_str())
@@ -247,12 +258,13 @@ impl Divergence {
 }
 
 impl DataGroup {
+    /// Returns the members of this group that are still in the cluster.
     fn listed<'l>(&self, live: &'l Observation) -> impl Iterator<Item = &'l LiveMember> {
         self.members.iter().filter_map(|id| live.member(*id))
     }
 }
 
-/// The members' names, sorted and joined.
+/// Returns the members' names, sorted and joined.
 pub(crate) fn names<'l>(
     members: impl IntoIterator<Item = &'l LiveMember>,
     separator: &str,

@@ -27,7 +27,7 @@ pub(crate) const NEARLY_FULL: u64 = 80;
 /// etcd's default `--max-request-bytes`.
 const LARGEST_WRITE: u64 = 1536 << 10;
 
-/// What each member that answered said about its database.
+/// The database status of each member that answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Databases(pub BTreeMap<MemberId, Database>);
 
@@ -54,12 +54,12 @@ pub struct Database {
     pub has_no_quota: bool,
 }
 
-/// How much of a database must be free for a defragmentation to be worth its pause.
+/// The minimum free space in a database for which a defragmentation is worth its pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeastFree {
     /// A share of the file.
     Percent(u8),
-    /// An amount.
+    /// An absolute size.
     Bytes(Size),
 }
 
@@ -77,7 +77,8 @@ impl LeastFree {
 impl FromStr for LeastFree {
     type Err = &'static str;
 
-    /// A bare number is refused: `40` is more likely a percentage than 40 bytes.
+    /// Parses a percentage or a size with a unit. A bare number is refused: `40` is more likely a percentage than 40
+    /// bytes.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let least = match text.strip_suffix('%') {
             Some(percent) => {
@@ -104,7 +105,7 @@ impl Databases {
         self.0.get(&member.id).copied()
     }
 
-    /// The size of a member's file, and of its free pages.
+    /// Returns the size of a member's file, and of its free pages.
     pub(crate) fn size_and_free(&self, member: &LiveMember) -> Option<(Size, Size)> {
         let (size, in_use) = (member.db_size?, self.get(member)?.in_use);
         Some((size, Size(size.0.saturating_sub(in_use.0))))
@@ -123,8 +124,9 @@ impl Database {
         self.compacted >= Some(self.revision)
     }
 
-    /// An estimate of what is in use after a compaction, if each revision wrote one value of average size. It can be
-    /// wrong by orders of magnitude, so it only fills the released field `expectedSize`.
+    /// Estimates the space in use after a compaction, assuming that each revision wrote one value of average size.
+    ///
+    /// This can be wrong by orders of magnitude, so it only fills the released field `expectedSize`.
     pub(crate) fn in_use_after_compaction(self) -> Size {
         let Some((keys, compacted)) = self.keys.zip(self.compacted) else { return self.in_use };
         let values = self.revision.saturating_sub(compacted).max(keys).max(1);
@@ -134,7 +136,7 @@ impl Database {
 }
 
 impl LiveMember {
-    /// The size of its database, in percent of its quota.
+    /// Returns the size of the member's database as a percentage of its quota.
     pub(crate) fn percent_of_quota(&self) -> Option<u64> {
         self.db_size?.0.saturating_mul(100).checked_div(self.quota?.0)
     }
@@ -143,7 +145,7 @@ impl LiveMember {
         self.percent_of_quota() >= Some(NEARLY_FULL)
     }
 
-    /// `m1 has 1.9 GiB, and a quota of 2.0 GiB`
+    /// Describes the database size and quota: `m1 is at 1.9 GiB, with a quota of 2.0 GiB`.
     pub(crate) fn fullness(&self) -> Option<String> {
         let size = self.db_size?;
         Some(match self.quota {
@@ -168,6 +170,7 @@ pub(crate) fn may_be_full(before: &Observation, live: &Observation) -> Option<Fi
     };
     let doubtful = || live.members.iter().filter(is_doubtful);
     let size = doubtful().filter_map(|member| member.db_size).max()?;
+
     let finding = Finding::warning("W0388", "little space was freed, so the alarm may return")
         .details(doubtful().filter_map(LiveMember::fullness));
     Some(with_more_room(finding, size))
@@ -180,6 +183,7 @@ pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
     let finding = Finding::warning("W0383", format!("the database is at {percent} % of its quota"))
         .details(full().filter_map(LiveMember::fullness))
         .help(Remedy::FreeSpace);
+
     // If the NOSPACE alarm is active, it already reports the problem.
     (!live.disturbances.contains_key(&Disturbance::NoSpace)).then_some(finding)
 }
@@ -197,8 +201,8 @@ pub(crate) const QUOTA: &str = "ETCD_QUOTA_BACKEND_BYTES";
 
 pub(crate) const DEFAULT_QUOTA: Size = Size(2 << 30);
 
-/// The quota that etcd has with this value of [`QUOTA`]. `None`: it has no limit, which a negative value means, or etcd
-/// rejects the value.
+/// Returns the quota that this value of [`QUOTA`] gives. Returns `None` if etcd rejects the value, or if it is
+/// negative, which means no limit.
 pub(crate) fn quota_setting(value: Option<&String>) -> Option<Size> {
     match value.filter(|bytes| !bytes.is_empty()).map_or(Some(0), |bytes| Key::number(bytes))? {
         0 => Some(DEFAULT_QUOTA),

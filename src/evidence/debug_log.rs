@@ -1,8 +1,8 @@
 //! The events of the log for bug reports: what was asked of members, hosts and programs, and how each request has ended.
 //! `cli/bug_report.rs` writes them.
 //!
-//! No caller passes a script, an input, an output or the body of a request, because those hold secrets by design. Standard
-//! error holds them only by accident, so every line loses the secrets that are known here.
+//! No caller passes a script, an input, an output or the body of a request, because those hold secrets by design.
+//! Standard error may hold them by accident, so the known secrets are redacted from every line.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -21,7 +21,7 @@ static SECRETS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 #[derive(Debug)]
 pub(crate) struct Logged {
     subject: String,
-    /// `None`: its end was logged.
+    /// The start time, or `None` once the end has been logged.
     began: Option<Instant>,
     is_in_private_key: bool,
 }
@@ -30,7 +30,7 @@ pub(crate) fn is_on() -> bool {
     tracing::enabled!(tracing::Level::DEBUG)
 }
 
-/// Keeps a value out of all later lines.
+/// Registers a secret, which is redacted from all later log lines.
 pub(crate) fn hide(secret: &str) {
     if is_on() {
         let mut known = SECRETS.lock().unwrap_or_else(PoisonError::into_inner);
@@ -47,7 +47,7 @@ pub(crate) fn note(line: impl Display) {
     }
 }
 
-/// A failure in one line. Its details have the last lines of standard error.
+/// Formats a failure as one line, including its details, which have the last lines of standard error.
 pub(crate) fn reason(why: &Finding) -> String {
     [&why.message].into_iter().chain(&why.details).map(Text::as_str).collect::<Vec<_>>().join("; ")
 }
@@ -58,7 +58,7 @@ impl Logged {
         Self { subject, began: Some(Instant::now()), is_in_private_key: false }
     }
 
-    /// Logs more lines of standard error.
+    /// Logs lines of standard error, except those of a private key.
     pub(crate) fn stderr(&mut self, text: &str) {
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
             if line.contains("PRIVATE KEY-----") {
@@ -75,7 +75,7 @@ impl Logged {
         self.end(outcome);
     }
 
-    /// Only the first outcome counts.
+    /// Logs the outcome and the elapsed time. Later calls do nothing.
     pub(crate) fn end(&mut self, outcome: impl Display) {
         if let Some(began) = self.began.take() {
             note(format_args!("{}: after {:.1?}: {outcome}", self.subject, began.elapsed()));

@@ -16,7 +16,7 @@ use crate::topology::MemberSpec;
 pub(crate) const DEFAULT_IDS: Owner =
     Owner { member: MemberId(0x8e9e_05c5_2164_694d), cluster: ClusterId(0xcdf8_1819_4e3a_8c32) };
 
-/// The hint for a driver that does not know a host's unit and paths.
+/// The hint for clearing an unconfigured etcd from a host, if the driver does not know its unit and paths.
 pub(crate) const CLEAR_THE_HOST: &str =
     "if nobody needs that data: stop its etcd, and move the data out of the data directory";
 
@@ -53,7 +53,7 @@ impl DataDirectory {
             && self.history.iter().all(|it| it.members.is_empty() || is_unconfigured(&it.members))
     }
 
-    /// The number of keys, which is counted only for such data.
+    /// Returns the number of keys. They are counted only for an unconfigured etcd.
     pub(crate) fn key_count(&self) -> Option<u64> {
         self.history.as_ref()?.keys
     }

@@ -16,14 +16,14 @@ use crate::topology::Topology;
 /// The result of inspecting the host of each member in the file.
 #[derive(Debug, Default)]
 pub struct DiskInspections {
-    /// `None`: the directory has no data.
+    /// The inspection of each member's data directory, or `None` if the directory has no data.
     pub inspections: BTreeMap<Name, Option<Inspection>>,
     pub(crate) hosts: HostStates,
     /// Why members are missing from `inspections`.
     pub failures: BTreeMap<Name, Finding>,
 }
 
-/// What the hosts of the file's members show besides their disks. Only the driver `ssh` sees it.
+/// The state of the members' hosts, apart from their data directories. Most of it needs the `ssh` driver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostStates {
     /// The members whose hosts do not answer.
@@ -54,12 +54,12 @@ impl DiskInspections {
         self.hosts.settings.insert(member, settings);
     }
 
-    /// Notes an API server on the host of a member, as the driver `ssh` sees it.
+    /// Records the API server that the `ssh` driver found on a member's host.
     pub fn add_api_server(&mut self, member: Name, server: ApiServer) {
         self.hosts.api_servers.insert(member, server);
     }
 
-    /// Notes that the host of a member does not answer, as the driver `ssh` sees it.
+    /// Records that the `ssh` driver cannot reach a member's host.
     pub fn add_unreachable(&mut self, member: Name) {
         self.hosts.unreachable.insert(member);
     }
@@ -88,7 +88,7 @@ impl DiskInspections {
             .map(|(name, _)| name)
     }
 
-    /// The members whose inspection showed that they are not running.
+    /// Returns the members whose inspection showed that they are not running, or are cut off from all peers.
     pub(crate) fn down(&self) -> impl Iterator<Item = Name> {
         let runs = |found: &Inspection| found.disk.state == DiskState::Runs;
         let stopped =
@@ -96,7 +96,7 @@ impl DiskInspections {
         stopped.map(|(name, _)| name).chain(&self.hosts.cut_off).cloned()
     }
 
-    /// The warning that the check of `what` could not include some disks, besides those that are `lost`.
+    /// Warns that `what` was not checked on the disks that were not inspected. The `lost` members are ignored.
     pub(crate) fn unchecked(
         &self,
         topology: &Topology,
@@ -107,6 +107,7 @@ impl DiskInspections {
             !self.inspections.contains_key(&entry.name) && !lost.contains(&entry.name)
         });
         let unseen: Vec<_> = unseen.map(|entry| entry.name.to_string()).collect();
+
         let reasons =
             self.failures.iter().filter(|(name, _)| !lost.contains(name)).map(|(_, failure)| {
                 let lines = [&failure.message].into_iter().chain(failure.details.first());
@@ -114,6 +115,7 @@ impl DiskInspections {
             });
         let cannot =
             self.failures.is_empty().then_some("this driver does not read data directories");
+
         let message = format!("not checked on {}: {what}", unseen.join(", "));
         (!unseen.is_empty())
             .then(|| Finding::warning("W0514", message).details(reasons).details(cannot))

@@ -15,13 +15,14 @@ pub(crate) use callers::Callers;
 /// How many messages are kept. A member that lacks its peers repeats a handful of them.
 const KEPT: usize = 8;
 
-/// So many of the last lines show what a member thinks of its peers now.
+/// The number of final log lines that are searched for complaints about peers.
 const RECENT: usize = 60;
 
-/// A process repeats an error that lasts within so many seconds. An older one may be mended by now.
+/// The age up to which an error counts as current. etcd repeats a lasting error within this time, so an older one may
+/// be fixed.
 const CURRENT_SECONDS: i64 = 20;
 
-/// Every healthy start may log these as warnings.
+/// Warnings that even a healthy start may log.
 const USUAL: [&str; 12] = [
     "simple token is not",
     "on single port",
@@ -37,7 +38,7 @@ const USUAL: [&str; 12] = [
     "ignoring peer auto TLS",
 ];
 
-/// The fields of a line that say whom it is about.
+/// The log fields that identify the peer or client that a line is about.
 const REMOTE: [&str; 8] = [
     "remote-peer-id",
     "remote-member-id",
@@ -49,10 +50,10 @@ const REMOTE: [&str; 8] = [
     "dns-names",
 ];
 
-/// How etcd begins the log of a start.
+/// The messages that mark the beginning of a start.
 const BEGINNINGS: [&str; 3] = ["Running: ", "etcd Version: ", "configuring peer listeners"];
 
-/// With these, etcd exits before it has begun its log.
+/// The flag errors with which etcd exits before it logs its start.
 const REJECTIONS: [&str; 5] = [
     "flag provided but not defined",
     "invalid value \"",
@@ -63,7 +64,7 @@ const REJECTIONS: [&str; 5] = [
 
 const SIGNALS: [&str; 2] = ["signal; shutting down", "signal, shutting down"];
 
-/// Every observation and every stop cause the first of these. systemd ends every failure with the others.
+/// Messages to ignore. Every observation and stop causes the first few, and systemd logs the rest around every failure.
 const NOISE: [&str; 14] = [
     "EOF",
     "took too long",
@@ -81,20 +82,20 @@ const NOISE: [&str; 14] = [
     "Stopped ",
 ];
 
-/// What a log says about the last start.
+/// The errors in a member's log since its last start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EtcdLog {
-    /// The last distinct messages of the gravest kind, the newest first.
+    /// The last distinct messages of the highest severity, newest first.
     pub messages: Vec<Text>,
-    /// Whether etcd was asked to stop. What it has logged before is then no cause, and is left out.
+    /// Whether etcd was asked to stop. Its earlier messages then do not explain the exit, and are omitted.
     pub was_asked_to_stop: bool,
-    /// Whether etcd exits after such messages.
+    /// Whether `messages` are fatal errors, after which etcd exits.
     pub is_fatal: bool,
     /// The last distinct errors before fatal ones, or those that a process no longer repeats. The newest is first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<Text>,
-    /// What it has lately said about others, the newest first.
+    /// Recent warnings and errors about peers and clients, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub complaints: Vec<Complaint>,
 }
@@ -103,9 +104,9 @@ pub(crate) struct EtcdLog {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Complaint {
     pub text: Text,
-    /// The member ids, addresses and host names in it.
+    /// The member ids, addresses and host names that the message mentions.
     pub about: BTreeSet<String>,
-    /// How often it was repeated.
+    /// How often the message was logged.
     pub times: usize,
 }
 
@@ -115,7 +116,7 @@ struct Line {
     text: String,
     /// The values of its fields in [`REMOTE`].
     remote: String,
-    /// In seconds since 1970.
+    /// The timestamp, in seconds since 1970.
     time: Option<i64>,
 }
 
@@ -126,15 +127,16 @@ struct JsonLine {
     level: String,
     msg: String,
     error: Option<String>,
-    /// Text, or with some settings a number.
+    /// The timestamp: text, or a number with some settings.
     ts: serde_json::Value,
     #[serde(flatten)]
     fields: serde_json::Map<String, serde_json::Value>,
 }
 
+/// The severity of a log line.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Weight {
-    /// etcd itself calls it information.
+    /// A line that etcd logs at the info or debug level, without an error.
     Routine,
     Remark,
     Failure,
@@ -142,8 +144,8 @@ enum Weight {
 }
 
 impl EtcdLog {
-    /// Reads the places that one start has written to, such as the journal and a file. `secrets` are hidden.
-    /// `runs_at` is the host's time, if the process still runs.
+    /// Parses the logs of one start, such as the journal and a file, and redacts `secrets`. `runs_at` is the host's
+    /// current time, if the process still runs.
     pub(crate) fn read(sources: &[String], secrets: &[String], runs_at: Option<i64>) -> Self {
         let (mut all, mut was_asked_to_stop) = (Vec::new(), false);
         for source in sources {
@@ -153,13 +155,16 @@ impl EtcdLog {
             was_asked_to_stop |= signal > begin;
             all.extend(lines.iter().skip(begin.max(signal).unwrap_or_default()).cloned());
         }
+
         let shown =
             |text: &str| Text::from(secret_values::hidden_in(text, secrets).replace('`', "'"));
         let is_past = |line: &Line| {
             line.time.zip(runs_at).is_some_and(|(time, now)| now - time > CURRENT_SECONDS)
         };
+
         let recent = all.iter().rev().take(RECENT).filter(|it| it.is_telling() && !is_past(it));
         let complaints = if was_asked_to_stop { Vec::new() } else { complaints(recent, shown) };
+
         all.retain(|line| {
             line.weight == Weight::Fatal || (!was_asked_to_stop && line.is_telling())
         });
@@ -172,28 +177,31 @@ impl EtcdLog {
             }
             messages
         };
+
         let gravest = all.iter().filter(|line| !is_past(line)).map(|line| line.weight).max();
         let is_fatal = gravest == Some(Weight::Fatal);
         let is_gravest = |line: &Line| Some(line.weight) == gravest && !is_past(line);
         let messages = distinct(&is_gravest);
         let mut earlier = distinct(&|line| line.weight == Weight::Failure && !is_gravest(line));
         earlier.retain(|text| !messages.contains(text));
+
         let was_asked_to_stop = was_asked_to_stop && !is_fatal;
         Self { messages, was_asked_to_stop, is_fatal, earlier, complaints }
     }
 
-    /// Finds the fatal error of the last process but one, in a log of several starts.
+    /// Finds the fatal error of the previous process, in a log of several starts.
     pub(crate) fn previous_error(log: &str, secrets: &[String]) -> Option<Text> {
         let fatal_error = |log: &str| {
             let last = Self::read(&[log.to_owned()], secrets, None);
             if last.is_fatal { last.messages.into_iter().next() } else { None }
         };
+
         // The new process may not have logged its start yet.
         fatal_error(log)
             .or_else(|| fatal_error(BEGINNINGS.iter().find_map(|words| log.rsplit_once(words))?.0))
     }
 
-    /// The log of a member that serves matters only for what it says of others.
+    /// Keeps only the complaints about others. Nothing else matters in the log of a member that serves.
     pub(crate) fn of_witness(self) -> Self {
         Self { complaints: self.complaints, ..Self::default() }
     }
@@ -203,7 +211,7 @@ impl EtcdLog {
         self.messages.iter_mut().chain(&mut self.earlier).chain(complaints)
     }
 
-    /// For a unit that requires another, which has failed.
+    /// Builds a log with one fatal message, which says that the required `unit` has failed.
     pub(crate) fn of_dependency(unit: &str) -> Self {
         let message = format!("it requires `{unit}`, and that dependency has failed");
         Self { messages: vec![message.into()], is_fatal: true, ..Self::default() }
@@ -211,6 +219,7 @@ impl EtcdLog {
 }
 
 impl Line {
+    /// Whether this line may explain a problem, as opposed to routine output or noise.
     fn is_telling(&self) -> bool {
         self.weight > Weight::Routine
             && !self.text.is_empty()
@@ -218,7 +227,8 @@ impl Line {
             && !has_any(&self.text, &USUAL)
     }
 
-    /// etcd 3.4 has no fields, and names the package that talks to others.
+    /// Returns the member ids, addresses and host names in a line about a peer or client. etcd 3.4 has no fields, so
+    /// such lines are recognized by their text.
     fn subjects(&self) -> BTreeSet<String> {
         let is_plain =
             self.text.starts_with("rafthttp: ") || self.text.contains("rejected connection");
@@ -228,6 +238,7 @@ impl Line {
         let words = words.map(|word| word.trim_matches(['.', ':'])).map(|word| {
             word.split_once(':').filter(|(_, port)| !port.contains(':')).map_or(word, |it| it.0)
         });
+
         let is_id = |word: &str| word.len() > 11 && word.bytes().all(|it| it.is_ascii_hexdigit());
         let is_subject = |word: &&str| word.contains(['.', ':']) || is_id(word);
         let subjects = words.filter(is_subject).filter(|_| is_plain || !self.remote.is_empty());
@@ -235,12 +246,14 @@ impl Line {
     }
 }
 
-/// Lines that differ only in a port or a count are one complaint.
+/// Groups the lines about peers and clients into complaints. Lines that differ only in a port or a count are one
+/// complaint.
 fn complaints<'l>(
     newest_first: impl Iterator<Item = &'l Line>,
     shown: impl Fn(&str) -> Text,
 ) -> Vec<Complaint> {
     let gist = |text: &Text| text.as_str().replace(|it: char| it.is_ascii_digit(), "");
+
     let mut all = Vec::<Complaint>::new();
     for line in newest_first {
         let (text, about) = (shown(&line.text), line.subjects());
@@ -251,6 +264,7 @@ fn complaints<'l>(
             None => all.push(Complaint { text, about, times: 1 }),
         }
     }
+
     all.truncate(KEPT);
     all
 }
@@ -278,12 +292,13 @@ fn read_line(line: &str) -> Line {
         (None, Some((head, text))) if head.ends_with(" E") || head.ends_with(" W") => {
             (Weight::Failure, text.to_owned())
         }
-        // It logs this as information. With its time, no repetition would be recognized.
+        // etcd 3.4 logs this at the info level. Drop the timestamp, so that repetitions are recognized.
         (None, Some((_, text))) if text.contains("rejected connection") => {
             (Weight::Remark, text.to_owned())
         }
         _ => (Weight::Remark, line.trim().to_owned()),
     };
+
     let ends_etcd = ["panic: ", "fatal error: ", "SIGABRT: ", "SIGBUS: ", "SIGILL: ", "SIGSEGV: "]
         .iter()
         .any(|words| text.starts_with(words))
@@ -301,11 +316,13 @@ fn time_of(stamp: &str) -> Option<i64> {
     Some(seconds(&format!("{local}Z"))? - offset / 100 * 3600 - offset % 100 * 60)
 }
 
-/// `--log-format console` has the time, the level, the caller and the message between tabs, and the rest as JSON.
+/// Parses a line in etcd's JSON or console format. `--log-format console` has the time, the level, the caller and the
+/// message between tabs, and the rest as JSON.
 fn structured(line: &str) -> Option<JsonLine> {
     let [ts, level, _, msg, ref rest @ ..] = line.split('\t').collect::<Vec<_>>()[..] else {
         return serde_json::from_str(line).ok();
     };
+
     let rest: JsonLine = serde_json::from_str(&rest.concat()).unwrap_or_default();
     Some(JsonLine { level: level.to_owned(), msg: msg.to_owned(), ts: ts.into(), ..rest })
 }

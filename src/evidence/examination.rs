@@ -1,4 +1,4 @@
-//! All that `doctor` has measured. Its JSON holds this as it is, so a verdict can be checked without the cluster.
+//! The measurements of `doctor`. Its JSON output includes them, so a verdict can be checked without the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -19,7 +19,7 @@ use crate::evidence::speed::{Latency, Process, Reads, Speed};
 pub struct Examination {
     /// For how long the members were watched. Absent for a backup.
     pub(crate) window_seconds: Option<u64>,
-    /// Sorted by name.
+    /// The measurements of each member, sorted by name.
     pub(crate) members: Vec<ExaminedMember>,
     pub(crate) keyspace: Option<Keyspace>,
     pub(crate) leases: Option<Leases>,
@@ -27,7 +27,7 @@ pub struct Examination {
     /// How late the timers of this machine were during the window.
     #[serde(default)]
     pub(crate) own_delays: Histogram,
-    /// Absent if etcdplan has never changed this cluster.
+    /// Whether the last apply finished. Absent if etcdplan has never changed this cluster.
     pub(crate) last_apply: Option<ApplyState>,
     /// What the rules found in the settings of each member whose host was read.
     #[serde(skip)]
@@ -41,11 +41,11 @@ pub(crate) enum ApplyState {
     Finished,
 }
 
-/// What happens at a member's client URL.
+/// The result of connecting to a member's client URL.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Contact {
-    /// The process serves.
+    /// The process answers requests.
     #[default]
     Answers,
     /// The kernel accepts a connection, and the process does not serve it.
@@ -61,9 +61,9 @@ pub enum Contact {
 pub(crate) struct ExaminedMember {
     pub id: MemberId,
     pub name: Text,
-    /// The host in its first peer URL.
+    /// The host in the member's first peer URL.
     pub host: Text,
-    /// Whether it was the leader before the window.
+    /// Whether the member was the leader before the measurement window.
     pub leader: bool,
     /// Whether it answered before the window, but had no leader. Its reads then fail, however fast it is.
     #[serde(default)]
@@ -72,7 +72,7 @@ pub(crate) struct ExaminedMember {
     pub contact: Contact,
     #[serde(default, rename = "peerTLS")]
     pub peer_tls: bool,
-    /// Where it has served a read without a client certificate and a user.
+    /// A URL at which the member served a read without a client certificate or a login.
     #[serde(default, rename = "openURL", skip_serializing_if = "Option::is_none")]
     pub open_url: Option<Url>,
     pub settings: Tuning,
@@ -90,10 +90,11 @@ pub(crate) struct Tuning {
     pub auto_compaction_retention: Option<Text>,
     pub auto_compaction_mode: Option<Text>,
     pub election_timeout_milliseconds: Option<u64>,
-    /// The settings that all members should share, by their variables, as far as they are known.
+    /// The known values of the settings that should be equal on all members, by variable name.
     #[serde(default)]
     pub shared: BTreeMap<String, Text>,
-    /// Those of them that are neither a flag nor in `host.env`. Their defaults are assumed, although etcd's environment may set them.
+    /// The settings in `shared` that are neither a flag nor in `host.env`. Their defaults are assumed, although etcd's
+    /// environment may set them.
     #[serde(default)]
     pub assumed: BTreeSet<String>,
 }
@@ -103,13 +104,13 @@ pub(crate) struct Tuning {
 pub(crate) struct DatabaseState {
     pub file_bytes: u64,
     pub free_bytes: u64,
-    /// Absent if it has no limit.
+    /// The quota, or `None` if the database has no limit.
     pub quota_bytes: Option<u64>,
     pub keys: u64,
     pub revision: u64,
-    /// Absent if the history was never compacted.
+    /// The revision of the last compaction. Absent if the history was never compacted.
     pub compacted_revision: Option<u64>,
-    /// At least this long has passed since the last compaction. Absent if etcd does not say.
+    /// A lower bound on the time since the last compaction. Absent if etcd does not report it.
     pub seconds_without_compaction: Option<u64>,
 }
 
@@ -117,7 +118,7 @@ pub(crate) struct DatabaseState {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Leases {
     pub count: u64,
-    /// If not, there are more: their list was too long to receive.
+    /// Whether `count` is exact. It is only a lower bound if the list of leases was too long to receive.
     pub exact: bool,
 }
 
@@ -136,7 +137,7 @@ impl Examination {
         self.members.iter().find(|member| member.id == id)
     }
 
-    /// The members whose metrics were read.
+    /// Returns the members whose metrics were read.
     pub(crate) fn speeds(&self) -> impl Iterator<Item = (&ExaminedMember, &Speed)> {
         self.members.iter().filter_map(|member| Some((member, member.speed.as_ref()?)))
     }
@@ -169,7 +170,7 @@ impl Examination {
             (Some(Leases { count: keys.leases, exact: true }), Some(keys));
     }
 
-    /// Each unordered pair of members.
+    /// Returns each unordered pair of members.
     pub(crate) fn pairs(&self) -> impl Iterator<Item = (&ExaminedMember, &ExaminedMember)> {
         let members = self.members.iter().enumerate();
         members.flat_map(|(index, one)| {
@@ -177,6 +178,7 @@ impl Examination {
         })
     }
 
+    /// Records a check that could not run.
     pub(crate) fn skip(&mut self, what: impl Into<Text>, reason: impl Into<Text>) {
         self.not_measured.push(NotMeasured {
             what: what.into(),
@@ -185,6 +187,7 @@ impl Examination {
         });
     }
 
+    /// Records a check that most runs skip, so that only `-v` lists it.
     pub(crate) fn skip_as_usual(&mut self, what: impl Into<Text>, reason: impl Into<Text>) {
         self.not_measured.push(NotMeasured {
             what: what.into(),

@@ -17,14 +17,14 @@ pub(crate) const NEW_AUTHENTICATION: Version = Version::new(3, 5, 0);
 pub(crate) const WITH_GUARDED_CALLS: &[Version] =
     &[Version::new(3, 4, 42), Version::new(3, 5, 28), Version::new(3, 6, 9)];
 
-/// It is asked only before an upgrade. Whatever is absent is unknown.
+/// The features in use that affect an upgrade. They are checked only before an upgrade. An absent value is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Features {
     /// Whether authentication is enabled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub authentication: Option<bool>,
-    /// What the members before 3.6 say about keys of the v2 API.
+    /// Whether the members older than 3.6 report keys of the v2 API.
     #[serde(skip_serializing_if = "json::is_default")]
     pub v2_keys: V2Keys,
 }
@@ -41,7 +41,8 @@ pub(crate) fn crosses(from: Version, to: Version, first: Version) -> bool {
     from < first && first <= to
 }
 
-/// The same for a change that several minor versions have got. `since` has the first release of each, the oldest first.
+/// Like `crosses`, for a change that was made in several minor versions. `since` lists the first release of each that
+/// has the change, oldest first.
 pub(crate) fn arrives(from: Version, to: Version, since: &[Version]) -> bool {
     let has_it = |version: Version| {
         let first = since.iter().rfind(|first| first.without_patch() <= version);

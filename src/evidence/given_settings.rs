@@ -20,13 +20,13 @@ pub(crate) struct GivenSettings(pub BTreeMap<MemberId, BTreeMap<Key, Option<Stri
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ChangedSetting {
     pub key: Key,
-    /// `None`: it is not recorded.
+    /// The recorded value, or `None` if it is unknown.
     pub from: Option<String>,
-    /// An empty value removes the setting, as it does in `host.env`.
+    /// The value in the file. An empty value removes the setting, as it does in `host.env`.
     pub to: String,
 }
 
-/// The settings of an entry, without the values of its secrets.
+/// Returns the settings of an entry, without the values of its secrets.
 pub(crate) fn settings_of(entry: &MemberSpec) -> Values {
     let mut values = variables(entry);
     values.extend(entry.own_listeners().map(|(name, urls)| (Key::named(name), urls.to_string())));
@@ -35,7 +35,7 @@ pub(crate) fn settings_of(entry: &MemberSpec) -> Values {
 }
 
 impl GivenSettings {
-    /// The value that a member was last given, if it is known.
+    /// Returns the value that a member was last given, if it is known.
     pub(crate) fn get(&self, id: MemberId, key: &Key) -> Option<&str> {
         self.0.get(&id)?.get(key)?.as_deref()
     }
@@ -60,13 +60,14 @@ impl GivenSettings {
         }
     }
 
-    /// What must change for a member to match its entry. A member without an id is new.
+    /// Returns the settings that must change for a member to match its entry. `id` is `None` for a new member.
     pub(crate) fn changes(&self, id: Option<MemberId>, entry: &MemberSpec) -> Vec<ChangedSetting> {
         let given = id.and_then(|id| self.0.get(&id));
         let mut wanted = settings_of(entry);
         for key in given.into_iter().flat_map(BTreeMap::keys).filter(|key| may_be_removed(key)) {
             wanted.entry(key.clone()).or_default();
         }
+
         for (key, listeners) in listeners_of(entry) {
             // The file has gone back to the default listeners.
             let is_pending = given.and_then(|given| given.get(&key)).is_some_and(Option::is_none);
@@ -74,6 +75,7 @@ impl GivenSettings {
                 wanted.insert(key, listeners.to_string());
             }
         }
+
         let changes = wanted.into_iter().filter_map(|(key, to)| {
             let from = given.and_then(|given| given.get(&key)).cloned().flatten();
             let is_same = from.is_some() && key.is_same(from.as_deref(), Some(&to));
@@ -91,11 +93,12 @@ impl GivenSettings {
         }
     }
 
-    /// The listeners that the file has listed for a member, and lists no longer. A start closes them. A host may serve one
+    /// Returns the listeners that a start must close, because the file no longer lists them. A host may serve one
     /// through a wildcard, which is closed too, unless it also serves a listener that stays.
     pub(crate) fn closed_listeners(&self, id: MemberId, entry: &MemberSpec) -> Urls {
         let sides = listeners_of(entry);
         let dropped = sides.iter().flat_map(|(key, _)| self.dropped(Some(id), key, entry).to_vec());
+
         let is_needed = |wildcard: &Url| {
             sides.iter().flat_map(|(_, listed)| *listed).any(|url| covers(wildcard, url))
         };
@@ -103,9 +106,11 @@ impl GivenSettings {
             let wildcards = ["0.0.0.0", "::"].map(|all| url.on_host(all));
             [url].into_iter().chain(wildcards.into_iter().filter(|it| !is_needed(it)))
         };
+
         dropped.flat_map(with_wildcards).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
+    /// Returns the URLs recorded under `key` that the entry no longer listens on.
     fn dropped(&self, id: Option<MemberId>, key: &Key, entry: &MemberSpec) -> Urls {
         let recorded = id.and_then(|id| self.get(id, key));
         let recorded: Urls =
@@ -114,8 +119,10 @@ impl GivenSettings {
         recorded.iter().filter(|url| !is_listed(url)).cloned().collect()
     }
 
-    /// An interrupted start has made the listeners unknown. The member may have those from `before` that apply, and those
-    /// that it has `written`, so a start must close whichever of them the file lacks.
+    /// Reconstructs the listeners that an interrupted start left unknown.
+    ///
+    /// The member may have those from `before` that apply and those that it has `written`, so the next start must close
+    /// whichever of them the file lacks.
     pub(crate) fn recall_listeners(
         &mut self,
         id: MemberId,
@@ -135,7 +142,8 @@ impl GivenSettings {
         }
     }
 
-    /// A member is about to be started with its entry. Until that is seen, it may have the old values or the new ones.
+    /// Marks the settings that a start is about to change as unknown. Until the start is confirmed, the member may have
+    /// the old values or the new ones.
     pub(crate) fn begin_start(&mut self, id: MemberId, entry: &MemberSpec) {
         let unknown = self.changes(Some(id), entry).into_iter().map(|change| (change.key, None));
         let (given, wanted) = (self.0.entry(id).or_default(), settings_of(entry));
@@ -143,7 +151,7 @@ impl GivenSettings {
         given.extend(unknown);
     }
 
-    /// A member was seen to run with its entry.
+    /// Records that a member was seen to run with the settings of its entry.
     pub(crate) fn confirm(&mut self, id: MemberId, entry: &MemberSpec) {
         let values = settings_of(entry).into_iter().map(|(key, value)| (key, Some(value)));
         let given = self.0.entry(id).or_default();
@@ -151,7 +159,7 @@ impl GivenSettings {
         given.extend(values);
     }
 
-    /// Marks the settings as unknown that match the entry by the record, but have `drifted` on the host.
+    /// Marks settings as unknown if the record says that they match the entry, but they have `drifted` on the host.
     pub(crate) fn disprove(&mut self, id: MemberId, entry: &MemberSpec, drifted: &BTreeSet<Key>) {
         let changes = self.changes(Some(id), entry);
         for (key, value) in self.0.get_mut(&id).into_iter().flatten() {
@@ -159,7 +167,7 @@ impl GivenSettings {
         }
     }
 
-    /// Keeps only the names, so that a setting which the file has dropped is still removed.
+    /// Marks all values as unknown. The names are kept, so that a setting which the file has dropped is still removed.
     pub(crate) fn forget_values(&mut self) {
         self.0.values_mut().flat_map(BTreeMap::values_mut).for_each(|value| *value = None);
     }
@@ -187,7 +195,8 @@ impl GivenSettings {
     }
 }
 
-/// Others can write the record, so only a name that `host.env` could have is taken from it.
+/// Whether a recorded setting may be removed from a host. Others can write the record, so only names that are valid in
+/// `host.env` qualify.
 pub(super) fn may_be_removed(key: &Key) -> bool {
     let name = key.as_str();
     name.starts_with(|first: char| !first.is_ascii_digit())

@@ -1,4 +1,4 @@
-//! How long something took, many times over: a Prometheus histogram, or times that etcdplan took itself.
+//! Histograms of durations, from Prometheus metrics or from etcdplan's own measurements.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::in_seconds;
 
-/// With fewer samples, the 99th percentile is only the longest one.
+/// The minimum number of samples for a 99th percentile. With fewer, it would only be the longest sample.
 const SAMPLES_FOR_P99: u64 = 100;
 
 /// Durations, counted by range.
@@ -16,7 +16,7 @@ const SAMPLES_FOR_P99: u64 = 100;
 pub(crate) struct Histogram {
     #[serde(rename = "sumSeconds", with = "in_seconds")]
     sum: Duration,
-    /// Ascending, and without empty ones.
+    /// The non-empty buckets, in ascending order.
     buckets: Vec<Bucket>,
 }
 
@@ -29,7 +29,7 @@ struct Bucket {
     count: u64,
 }
 
-/// A histogram in JSON, with the figures that follow from it.
+/// The JSON form of a histogram, with its count, median and 99th percentile.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Summary {
@@ -41,10 +41,11 @@ struct Summary {
 }
 
 impl Histogram {
-    /// From Prometheus's buckets, each with its upper bound and the count up to it. The last has no bound, and its
-    /// durations count as equal to the bound before it.
+    /// Builds a histogram from Prometheus buckets, each with its upper bound and cumulative count. The last has no
+    /// bound, and its durations count as equal to the previous bound.
     pub(crate) fn from_cumulative(mut bounds: Vec<(Option<Duration>, u64)>, sum: Duration) -> Self {
         bounds.sort_by_key(|(bound, _)| (bound.is_none(), *bound));
+
         let (mut buckets, mut from, mut below) = (Vec::new(), Duration::ZERO, 0);
         for (bound, up_to) in bounds {
             let to = bound.unwrap_or(from);
@@ -53,6 +54,7 @@ impl Histogram {
             }
             (from, below) = (to, up_to.max(below));
         }
+
         Self { sum, buckets }
     }
 
@@ -62,7 +64,7 @@ impl Histogram {
         Self { sum: times.iter().sum(), buckets: buckets.collect() }
     }
 
-    /// What was added after an earlier reading of the same histogram.
+    /// Returns the samples that were added since an earlier reading of the same histogram.
     pub(crate) fn since(&self, earlier: &Self) -> Self {
         let added = self.buckets.iter().map(|bucket| {
             let before = earlier.buckets.iter().find(|before| before.from == bucket.from);
@@ -77,23 +79,23 @@ impl Histogram {
         self.count_from(Duration::ZERO)
     }
 
-    /// How many durations are certain to have reached this limit.
+    /// Counts the durations that are certain to be at least `limit`.
     pub(crate) fn count_from(&self, limit: Duration) -> u64 {
         let above = self.buckets.iter().filter(|bucket| bucket.from >= limit);
         above.fold(0, |count, bucket| count.saturating_add(bucket.count))
     }
 
-    /// The only figure that is exact, whatever the buckets are.
+    /// Returns the mean. Unlike the percentiles, it is exact whatever the buckets are.
     pub(crate) fn mean(&self) -> Option<Duration> {
         share(self.sum, 1, self.count().into())
     }
 
-    /// A lower bound of the shortest duration.
+    /// Returns a lower bound of the shortest duration.
     pub(crate) fn shortest(&self) -> Option<Duration> {
         self.buckets.first().map(|bucket| bucket.from)
     }
 
-    /// A lower bound of the longest duration.
+    /// Returns a lower bound of the longest duration.
     pub(crate) fn longest(&self) -> Option<Duration> {
         self.buckets.last().map(|bucket| bucket.from)
     }
@@ -106,7 +108,7 @@ impl Histogram {
         self.percentile(99).filter(|_| self.count() >= SAMPLES_FOR_P99)
     }
 
-    /// The bounds of the duration that has this many shorter ones before it.
+    /// Returns the bounds of the bucket that holds the duration with this rank. The shortest has rank 0.
     pub(crate) fn nth(&self, mut rank: u64) -> Option<RangeInclusive<Duration>> {
         for bucket in &self.buckets {
             if rank < bucket.count {
@@ -117,7 +119,8 @@ impl Histogram {
         None
     }
 
-    /// Interpolates within a bucket as Prometheus's `histogram_quantile` does, so that both give the same figure.
+    /// Estimates a percentile. It interpolates within a bucket as Prometheus's `histogram_quantile` does, so that both
+    /// agree.
     fn percentile(&self, percent: u128) -> Option<Duration> {
         // In hundredths, so that no rank is rounded.
         let mut rank = u128::from(self.count()) * percent;
@@ -132,6 +135,7 @@ impl Histogram {
     }
 }
 
+/// Returns `span * part / whole`, or `None` on overflow or division by zero.
 fn share(span: Duration, part: u128, whole: u128) -> Option<Duration> {
     let nanoseconds = span.as_nanos().checked_mul(part)?.checked_div(whole)?;
     nanoseconds.try_into().ok().map(Duration::from_nanos)

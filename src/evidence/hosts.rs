@@ -90,10 +90,10 @@ pub(crate) enum Seen {
     Failure(Box<Finding>),
 }
 
-/// The section `hosts` of a plan.
+/// The `hosts` section of a plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct HostSection {
-    /// What was seen when the plan was made.
+    /// The state of the hosts when the plan was made.
     pub(crate) sites: Sites,
     /// The settings that `apply` writes, before it starts or restarts each of these members.
     pub(crate) settings: Vec<MemberChanges>,
@@ -108,7 +108,7 @@ impl Sites {
         self.0.iter().find(|site| site.member_id == Some(id))
     }
 
-    /// The facts of a member's host, if it was read.
+    /// Returns the facts of a member's host, if it was read.
     pub(crate) fn facts_of_member(&self, id: MemberId) -> Option<&HostFacts> {
         self.of_member(id)?.facts().ok()
     }

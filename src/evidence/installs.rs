@@ -1,4 +1,4 @@
-//! Where the hook `install` may have left an etcd that has not run there yet.
+//! Tracks the hosts on which the `install` hook may have left an etcd that has not run there yet.
 //!
 //! The version that a member runs says nothing about the version that its host will start. So a run records each call
 //! of that hook in the cluster before it begins, and the record counts until the member is seen to have started with it.
@@ -14,22 +14,22 @@ use crate::cluster::member::MemberId;
 use crate::cluster::model::is_same_start;
 use crate::cluster::observation::{LiveMember, Observation};
 
-/// The last call of the hook for each host, by the host's address.
+/// The last call of the `install` hook for each host, by the host's address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Installs(pub BTreeMap<String, Install>);
 
-/// A call of the hook `install`. It may have had its effect, a part of it, or none.
+/// A call of the `install` hook. It may have taken effect fully, partly, or not at all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Install {
     /// The version that the hook was asked for.
     pub version: Version,
-    /// The member that it ran for.
+    /// The member that the hook ran for.
     #[serde(rename = "memberID")]
     pub member: MemberId,
-    /// When that member's process had started, if it answered then and said so.
+    /// The start time of the member's process when the hook was called, if the member reported one.
     pub started_at: Option<u64>,
-    /// Whether that member was running then.
+    /// Whether the member was running when the hook was called.
     pub was_running: bool,
 }
 
@@ -39,7 +39,7 @@ impl Install {
         Self { version, member: member.id, started_at, was_running }
     }
 
-    /// Whether its member has started since, and runs that version.
+    /// Whether the member has started since the hook was called, and runs the installed version.
     pub(crate) fn is_proven(self, live: &Observation) -> bool {
         live.member(self.member).is_some_and(|member| {
             let is_old = self.was_running && is_same_start(self.started_at, member.started_at);
@@ -49,14 +49,14 @@ impl Install {
 }
 
 impl Installs {
-    /// The calls that no start has proven yet.
+    /// Returns the calls whose member has not yet started with the installed version.
     pub(crate) fn unproven(&self, live: &Observation) -> Self {
         let mut unproven = self.clone();
         unproven.0.retain(|_, install| !install.is_proven(live));
         unproven
     }
 
-    /// The call for a member's host. After a restore, the member on that host has another id.
+    /// Finds the call for a member, by its id or its host. After a restore, the member on that host has a different id.
     pub(crate) fn of(&self, member: &LiveMember) -> Option<Install> {
         let is_its = |(host, install): &(&String, &Install)| {
             install.member == member.id || member.peer_urls.iter().any(|url| url.host() == *host)
@@ -64,7 +64,7 @@ impl Installs {
         self.0.iter().find(is_its).map(|(_, install)| *install)
     }
 
-    /// A warning for each of these members that may be unable to start again.
+    /// Returns a warning for each of these members that may be unable to start again.
     pub(crate) fn warnings<'a>(
         &self,
         members: impl IntoIterator<Item = &'a LiveMember>,
@@ -73,12 +73,14 @@ impl Installs {
             let version = self.of(member)?.version;
             let message = format!("it is unknown which etcd the next start of {member} will use");
             let is_older = member.version.is_some_and(|runs| version.is_minor_before(runs));
+
             Finding::warning(code::UNTRIED_INSTALL, message)
                 .detail(format!("the `install` hook was called for etcd {version} on its host, and {member} has not started with that since"))
                 .details(is_older.then(|| format!("etcd {version} cannot start there once a downgrade to it is cancelled")))
                 .help("to install `cluster.version` there and restart that member, apply a file that has this hook")
                 .into()
         };
+
         members.into_iter().filter_map(warning).collect()
     }
 }

@@ -31,20 +31,20 @@ pub struct Restarted {
     pub(crate) asked: BTreeMap<MemberId, u64>,
 }
 
-/// What an unfinished apply was planned from. Its steps are planned again from the operator's own file, and
-/// only compared with these: whoever can write to the cluster cannot add one.
+/// The inputs and progress of an unfinished apply. Its steps are planned again from the operator's own file, and only
+/// compared with these, so whoever can write to the cluster cannot add a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Intent {
     /// The cluster when the plan was made.
     pub(crate) base: Observation,
-    /// Whose data differed then.
+    /// The difference between the members' data when the plan was made, if any.
     pub(crate) divergence: Option<Divergence>,
-    /// A digest of the topology, which may hold secrets.
+    /// A digest of the topology. The topology itself may hold secrets.
     pub(crate) topology_digest: String,
     /// The plan's steps.
     pub(crate) steps: Vec<Action>,
-    /// Its restarts.
+    /// The progress of the plan's restarts.
     pub(crate) restarted: Restarted,
     /// The members whose hash has matched another member's, so that their data may be wiped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -52,10 +52,10 @@ pub struct Intent {
     /// The members that have converted their data for the enabled downgrade.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) converted: BTreeSet<MemberId>,
-    /// With `policy.syncSettings`: the recorded settings then.
+    /// With `policy.syncSettings`: the recorded settings when the plan was made.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) settings: GivenSettings,
-    /// The originals of those settings.
+    /// The values that `settings` had before the topology file named them.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) originals: RecordedOriginals,
     /// The listeners that the plan writes. The record has none of them until a start has succeeded.
@@ -73,7 +73,7 @@ pub struct Intent {
     /// The changes that this apply finishes: its own, and those of the interrupted applies that it continues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) scopes: Vec<Scope>,
-    /// With `--reboot`: how far each host has come.
+    /// With `--reboot`: the state of each host's reboot.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) reboots: Reboots,
     /// The names given to `--replace`. The steps do not show a name that had no old member.
@@ -96,7 +96,7 @@ impl Intent {
         is_upkeep(&self.steps)
     }
 
-    /// The members that its steps restart.
+    /// Returns the members that its steps restart.
     pub(crate) fn restarts(&self) -> BTreeSet<Name> {
         let restarts = self.steps.iter().filter(|step| step.op().restarts());
         restarts.map(|step| step.member.clone()).collect()
@@ -109,7 +109,7 @@ impl Intent {
             || self.reboots.has_begun(member)
     }
 
-    /// The begun changes of which `rest` is only the remainder.
+    /// Returns the changes of this apply that cover `rest`, so that `rest` only continues them.
     pub(crate) fn continued_by(&self, rest: &Scope) -> impl Iterator<Item = &Scope> {
         self.scopes.iter().filter(move |begun| {
             // etcdplan 0.2 has the old values only in the intent.
@@ -119,17 +119,21 @@ impl Intent {
         })
     }
 
-    /// An earlier release wipes some data that is renamed today, and its apply must be continued all the same.
+    /// Whether both intents have the same steps, and agree on whether to reboot.
+    ///
+    /// A rename of data equals a wipe here: earlier releases wipe some data that this one renames, and their applies
+    /// must still be continued.
     pub(crate) fn has_same_steps(&self, other: &Self) -> bool {
         let as_wipe = |step: &Action| match step.op() {
             Op::PutAside { at, .. } => Op::Wipe { at }.on(&step.member),
             _ => step.clone(),
         };
+
         self.reboots.0.is_empty() == other.reboots.0.is_empty()
             && self.steps.iter().map(as_wipe).eq(other.steps.iter().map(as_wipe))
     }
 
-    /// Whether both take the same members through the same steps, to the same settings.
+    /// Whether both intents have the same members, steps and topology.
     pub(crate) fn is_same_change(&self, other: &Self) -> bool {
         self.base.members == other.base.members
             && self.has_same_steps(other)

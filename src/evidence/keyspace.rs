@@ -1,4 +1,4 @@
-//! What takes the space in a database. It names keys, and holds no value.
+//! The space usage of a database, by key and prefix. It has the names of keys, but no values.
 
 use std::fmt::Write as _;
 use std::ops::{AddAssign, Range};
@@ -11,17 +11,17 @@ use crate::evidence::secret_values::is_secret_name;
 /// How many bytes of a key's name are shown.
 const LONGEST_NAME: usize = 200;
 
-/// The keys of one snapshot.
+/// The space usage of the keys in one snapshot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Keyspace {
     /// The member or the file that the snapshot came from.
     pub source: Text,
     pub revision: u64,
-    /// Absent if the history was never compacted.
+    /// The revision of the last compaction. Absent if the history was never compacted.
     pub compacted_revision: Option<u64>,
     pub file_bytes: u64,
-    /// The pages of the file that nothing uses.
+    /// The total size of the file's unused pages.
     pub free_bytes: u64,
     pub total: Usage,
     /// The prefixes that take the most space, sorted by name. Each includes the longer ones that begin with it.
@@ -32,7 +32,7 @@ pub(crate) struct Keyspace {
     pub leases_without_keys: u64,
 }
 
-/// A prefix or a key.
+/// The space usage of one prefix or key.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct NamedUsage {
     pub name: Text,
@@ -45,9 +45,9 @@ pub(crate) struct NamedUsage {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Usage {
     pub keys: u64,
-    /// Of the current value of each key.
+    /// The size of the keys with their current values.
     pub live_bytes: u64,
-    /// Earlier values and deletions, which a compaction drops.
+    /// The number of earlier values and deletions, which a compaction drops.
     pub history_revisions: u64,
     pub history_bytes: u64,
     pub keys_with_lease: u64,
@@ -70,13 +70,16 @@ impl AddAssign for Usage {
 }
 
 impl NamedUsage {
-    /// A key can have any bytes. Those that are no visible text are written as `\xNN`, and so are the backslash and
-    /// the backtick, which would end the name in a message. A password is written as `***`.
+    /// Pairs a usage with a printable form of its key.
+    ///
+    /// Unprintable bytes are written as `\xNN`, and so are the backslash and the backtick, which would end the name in
+    /// a message. A password is written as `***`.
     pub(crate) fn new(key: &[u8], usage: Usage) -> Self {
         let mut key = key.to_vec();
         if let Some(password) = password_in(&key) {
             key.splice(password, *b"***");
         }
+
         let mut name = String::new();
         for chunk in key.get(..LONGEST_NAME).unwrap_or(&key).utf8_chunks() {
             for character in chunk.valid().chars() {
@@ -92,6 +95,7 @@ impl NamedUsage {
             }
             escape(chunk.invalid(), &mut name);
         }
+
         if key.len() > LONGEST_NAME {
             name.push('…');
         }
@@ -107,17 +111,19 @@ pub(crate) fn password_in(key: &[u8]) -> Option<Range<usize>> {
     if !has_mark && !key.windows(2).any(|pair| matches!(pair, [b'D' | b'd', b':'])) {
         return None;
     }
+
     let (places, text) = decoded(key);
     let parts = [login_in(&text), secret_parameter_in(&text)].into_iter().flatten();
     let part = parts
         .filter(|part| !part.is_empty())
         .reduce(|one, other| one.start.min(other.start)..one.end.max(other.end))?;
+
     let place = |index: usize| places.get(index).copied().unwrap_or(key.len());
     Some(place(part.start)..place(part.end))
 }
 
-/// A key as ASCII in upper case, and the place of each character in the key. Service registries percent-encode URLs,
-/// wholly or in part, and some of them twice.
+/// Percent-decodes a key into upper-case ASCII, and returns each character's offset in the key too. Service registries
+/// percent-encode URLs, wholly or in part, and some of them twice.
 fn decoded(key: &[u8]) -> (Vec<usize>, String) {
     let (mut places, mut text, mut place) = (Vec::new(), String::new(), 0);
     while let Some(&byte) = key.get(place) {
@@ -126,6 +132,7 @@ fn decoded(key: &[u8]) -> (Vec<usize>, String) {
             Some((u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?, mark.len() + 2))
         });
         let (byte, length) = encoded.unwrap_or((if byte == b'+' { b' ' } else { byte }, 1));
+
         let character = char::from(byte);
         text.push(if character.is_ascii() { character.to_ascii_uppercase() } else { '?' });
         places.push(place);
@@ -134,12 +141,13 @@ fn decoded(key: &[u8]) -> (Vec<usize>, String) {
     (places, text)
 }
 
+/// Finds the credentials in a URL or login: from after the first `:` or `://` to the last `@`.
 fn login_in(text: &str) -> Option<Range<usize>> {
     let (_, rest) = text.split_once(':')?;
     Some(text.len() - rest.strip_prefix("//").unwrap_or(rest).len()..text.rfind('@')?)
 }
 
-/// As in `?api_key=…`, `"token":…`, `password:…` and `--password …`.
+/// Finds the text that follows the name of a secret, as in `?api_key=…`, `"token":…`, `password:…` and `--password …`.
 fn secret_parameter_in(text: &str) -> Option<Range<usize>> {
     text.match_indices(['=', ':', ' ']).find_map(|(index, mark)| {
         let before = text.get(..index)?;
@@ -147,12 +155,14 @@ fn secret_parameter_in(text: &str) -> Option<Range<usize>> {
         let unquoted = before.trim_end_matches([' ', '"', '\'', '\\', '[', ']']);
         let name = unquoted.rsplit(|c| !is_of_name(c)).next()?;
         let is_password = ["PASSWORD", "PASSWD", "PWD"].iter().any(|word| name.ends_with(word));
+
         let assigns = match mark {
             // `token:42` is an ordinary key.
             ":" => is_password || before.ends_with(['"', '\'']),
             " " => name.starts_with("--"),
             _ => true,
         };
+
         // In a store of keys, `key=` is no secret.
         let is_secret = is_password || name == "AUTH" || (is_secret_name(name) && name != "KEY");
         (assigns && is_secret).then_some(index + 1..text.len())

@@ -1,4 +1,4 @@
-//! What a cluster remembers of the last change of its topology, whoever has applied it.
+//! The cluster's record of the last change of its topology, whoever applied it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use crate::base::text::Text;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 
-/// A part of the record of the last apply. Upkeep and recoveries leave it as it is.
+/// The last change of the topology, as stored in the record of the last apply. Upkeep and recoveries leave it as it is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LastChange {
@@ -37,14 +37,15 @@ pub struct RecordedStart {
 }
 
 impl LastChange {
-    /// The start by which a member may have got this change, unless the change has finished.
+    /// Returns a member's recorded start, unless the change has finished or the member still runs its old process.
     pub(crate) fn unfinished_start(&self, member: &LiveMember) -> Option<&RecordedStart> {
         let start = self.started.get(&member.id)?;
         let is_unchanged = member.started_at.is_some() && member.started_at == start.old_process;
         (!self.finished && !is_unchanged).then_some(start)
     }
 
-    /// A short word that differs whenever an apply has begun or finished.
+    /// Returns a short token that changes when a new change begins or finishes: a prefix of the plan id, and `f` or
+    /// `u`.
     pub fn stamp(last: Option<&Self>) -> String {
         let Some(Self { plan_id, finished, .. }) = last else { return "none".to_owned() };
         plan_id.chars().take(7).chain([if *finished { 'f' } else { 'u' }]).collect()

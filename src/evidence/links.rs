@@ -10,7 +10,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BrokenLink(pub [MemberId; 2]);
 
-/// The voter that counts as healthy in place of one that goes down.
+/// Finds an isolated member that can count as healthy once the voter `going` is down.
 ///
 /// An observation counts only one end of a broken link, and guesses which. The other end serves reads too, so the two
 /// may change places if every member that then counts reaches all the others. The number of healthy voters stays the same.
@@ -25,9 +25,11 @@ pub(crate) fn stand_in<'a>(
     };
     let counts =
         |member: &LiveMember| member.role == Role::Voter && member.health == Health::Healthy;
+
     if !counts(live.member(going)?) {
         return None;
     }
+
     apart_from(going).find(|end| {
         end.health == Health::Isolated
             && apart_from(end.id).all(|other| other.id == going || !counts(other))

@@ -13,7 +13,7 @@ use crate::base::json;
 use crate::config::{Key, Values};
 use crate::evidence::secret_values::{self, OTHER, WITHHELD};
 
-/// The originals of one member, as they are stored on its host. They may be secret.
+/// The values that one member's settings had before etcdplan wrote them, as stored on its host. They may be secret.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OriginalsFile(BTreeMap<Key, Override>);
 
@@ -25,7 +25,7 @@ struct Override {
     written: BTreeSet<String>,
 }
 
-/// An original that a host has kept. A secret appears as `(secret)`.
+/// The value that a setting had before etcdplan wrote it, as saved on the host. A secret appears as `(secret)`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct HostOriginal {
@@ -68,7 +68,7 @@ impl OriginalsFile {
         (!self.0.is_empty()).then(|| json::write(self))
     }
 
-    /// The originals that are yet to be restored. `running` has the settings of the process, if they are known.
+    /// Returns the originals that are yet to be restored. `running` has the settings of the process, if they are known.
     pub(crate) fn pending(
         &self,
         current: &Values,
@@ -88,12 +88,12 @@ impl OriginalsFile {
         pending
     }
 
-    /// The originals, with their secrets.
+    /// Returns the originals, with their secrets.
     pub(crate) fn values(&self) -> Values {
         self.0.iter().map(|(key, entry)| (key.clone(), entry.original.clone())).collect()
     }
 
-    /// The values that etcdplan wrote last.
+    /// Returns the values that etcdplan wrote last.
     pub(crate) fn written(&self) -> Values {
         let written = self.0.iter().filter_map(|(key, entry)| Some((key, entry.written.first()?)));
         written.map(|(key, value)| (key.clone(), value.clone())).collect()
@@ -107,7 +107,7 @@ impl OriginalsFile {
         }
     }
 
-    /// The file as it must be on disk before a start replaces the `current` settings by the `next` ones.
+    /// Returns the file as it must be on disk before a start replaces the `current` settings with the `next` ones.
     pub(crate) fn before_write(
         &self,
         managed: &ManagedSettings,
@@ -137,10 +137,11 @@ impl OriginalsFile {
             }
             file.0.insert(key.clone(), Override { original, written });
         }
+
         file
     }
 
-    /// The file once the `next` settings are written.
+    /// Returns the file as it must be after the `next` settings are written, without the values that they replaced.
     pub(crate) fn after_write(mut self, managed: &ManagedSettings, next: &Values) -> Self {
         for (key, entry) in self.0.iter_mut().filter(|(key, _)| managed.named.contains_key(*key)) {
             entry.written.retain(|value| has_value(next, key, value));
@@ -156,7 +157,8 @@ impl OriginalsFile {
         self
     }
 
-    /// Drops what only a former member on this host was given. A new member treats those values as the host's own.
+    /// Drops the settings that only a former member on this host was given. A new member treats those values as the
+    /// host's own.
     pub(crate) fn without_leftovers(mut self, managed: &ManagedSettings) -> Self {
         self.0.retain(|key, _| managed.named.contains_key(key) || managed.dropped.contains(key));
         self
@@ -190,7 +192,7 @@ impl Override {
 }
 
 impl HostSettings {
-    /// The value that comes back if the file drops a setting. Returns `None` if someone else has changed the setting.
+    /// Returns the value to restore when the file drops a setting, or `None` if someone else has changed the setting.
     ///
     /// `recorded` is the original in the cluster's record, and `given` the last value there. Others can write that
     /// record, so it never supplies a value that the host does not confirm.
@@ -219,8 +221,8 @@ impl HostSettings {
         (is_current(recorded) || only_removes).then_some(recorded)
     }
 
-    /// The value that a setting had before the file named it. `recorded` is the original in the cluster's record, and
-    /// `named` the file's value.
+    /// Returns the value that a setting had before the file named it. `recorded` is the original in the cluster's
+    /// record, and `named` the file's value.
     pub(crate) fn original(&self, key: &Key, recorded: Option<&String>, named: &str) -> String {
         // While the file names a setting, an edit on the host is only drift.
         if let Some(original) = self.originals.get(key)
@@ -229,13 +231,13 @@ impl HostSettings {
             return original.value.clone();
         }
 
-        // As above, the record supplies no value of its own.
+        // As in `value_to_restore`, the record is not trusted to supply a value of its own.
         let is_harmless =
             |value: &&String| value.is_empty() || (*value == named && named != WITHHELD);
         recorded.filter(is_harmless).or(self.current.get(key)).cloned().unwrap_or_default()
     }
 
-    /// The originals that a start keeps.
+    /// Returns the original of each setting that the file names, for a start to save.
     pub fn originals_for(&self, managed: &ManagedSettings) -> StartOriginals {
         let originals = managed.named.iter().map(|(key, named)| {
             (key.clone(), self.original(key, managed.recorded.get(key), named))

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::url::Urls;
 use crate::evidence::hosts::Certificate;
 
-/// What a peer certificate lacks.
+/// A name or key usage that a peer certificate lacks.
 #[derive(
     Clone,
     Copy,
@@ -36,7 +36,8 @@ pub(crate) enum Lack {
 }
 
 impl Lack {
-    /// `shown` is what the member shows at its peer URLs, and `as_client` what it shows when it connects, if that is known.
+    /// Returns everything that a member's peer certificates lack. `shown` is the certificate at its peer URLs, and
+    /// `as_client` the one that it connects with, if known.
     pub(crate) fn all(
         urls: &Urls,
         shown: &Certificate,

@@ -16,11 +16,11 @@ pub(crate) struct Reboots(pub BTreeMap<MemberId, Reboot>);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(crate) enum Reboot {
-    /// It is planned.
+    /// The reboot is planned, and has not been requested yet.
     Due,
     /// The hook has succeeded, and the request may have reached the host.
     Requested {
-        /// The boot that it ends, if the driver can tell.
+        /// The id of the boot before the request, if the driver can tell.
         boot: Option<BootId>,
         /// When the member's old process had started.
         started_at: Option<u64>,

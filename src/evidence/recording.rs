@@ -27,14 +27,14 @@ use crate::evidence::remains::RecoveryEvidence;
 use crate::evidence::settings_record::{RecordedOriginals, SettingsBase};
 use crate::evidence::unread_keys::UnreadKeys;
 
-/// One look at a cluster.
+/// One observation of a cluster, with its evidence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(rename = "Observation")]
 pub struct Recording {
     /// The members and their health.
     #[serde(flatten)]
     pub live: Observation,
-    /// What was asked after the look.
+    /// The evidence that was collected after the observation.
     #[serde(flatten)]
     pub evidence: Evidence,
 }
@@ -64,7 +64,7 @@ pub struct Evidence {
     /// The settings that each member was last given.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) settings: GivenSettings,
-    /// The values that those settings had before.
+    /// The values that `settings` had before the topology file named them.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) originals: RecordedOriginals,
     /// Whether an apply has recorded that kubespray manages the hosts.
@@ -79,16 +79,16 @@ pub struct Evidence {
     /// Why the record of the last apply and of the settings is missing, if it could not be read.
     #[serde(rename = "unreadKeys", skip_serializing_if = "Option::is_none")]
     pub(crate) unread_keys: Option<UnreadKeys>,
-    /// The members for which an apply has yet to run the hook `afterStart`.
+    /// The members for which an apply has yet to run the `afterStart` hook.
     #[serde(rename = "outOfService", skip_serializing_if = "BTreeSet::is_empty")]
     pub out_of_service: BTreeSet<MemberId>,
-    /// The hosts on which the hook `install` may have left an etcd that has not run there yet.
+    /// The hosts on which the `install` hook may have left an etcd that has not run there yet.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) installs: Installs,
     /// What `--check-hosts` has seen on the hosts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hosts: Option<Sites>,
-    /// What an upgrade to the file's version depends on.
+    /// The features in use that affect an upgrade to the file's version.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) features: Features,
     /// For an upgrade: a member whose data directory has keys of the v2 API.
@@ -109,20 +109,21 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    /// The recorded settings, before any host has corrected them.
+    /// Returns the recorded settings, before any host has corrected them.
     pub(crate) fn recorded_settings(&self) -> SettingsBase {
         let (given, originals) = (self.settings.clone(), self.originals.clone());
         SettingsBase { given, originals, ..SettingsBase::default() }
     }
 
-    /// The reboots of the unfinished apply, if there is one.
+    /// Returns the reboots of the unfinished apply, if there is one.
     pub(crate) fn reboots(&self) -> Reboots {
         self.intent.as_ref().map(|intent| intent.reboots.clone()).unwrap_or_default()
     }
 }
 
 impl Recording {
-    /// Writes the recording as JSON, in a format that releases which would overlook differing data cannot read.
+    /// Serializes the recording as JSON. If the members' data differs, it gets a newer format version, so that releases
+    /// which would overlook the difference reject it.
     pub fn to_json(&self) -> String {
         let mut written = self.clone();
         if self.evidence.data.by_majority().is_some() {
@@ -141,6 +142,7 @@ impl Recording {
             }
             _ => Observation::from_json(text)?,
         };
+
         let evidence = json::read(text).map_err(|error| invalid_recording(&error))?;
         Ok(Self { live, evidence })
     }

@@ -13,12 +13,12 @@ use crate::evidence::restored_data::UnstartedRestore;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::{StoredState, V2KeysReport};
 
-/// The survey of members and disks, with what the released [`Survey`] has no field for.
+/// The evidence for a recovery: the released [`Survey`] of members and disks, and the facts that it has no field for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryEvidence {
     /// The members that answer, the disks, the backup, and the members that the operator calls lost.
     pub survey: Survey,
-    /// `--foreign-backup`.
+    /// Whether `--foreign-backup` was given.
     pub accepts_foreign_backup: bool,
     pub(crate) hosts: HostStates,
     pub(crate) silence: Silence,
@@ -26,9 +26,9 @@ pub struct RecoveryEvidence {
     pub(crate) v2_keys: Vec<V2KeysReport>,
     /// The highest revision that a member or a disk shows. Members are asked only if there is a backup.
     pub(crate) revision: Option<u64>,
-    /// What the database on each disk says.
+    /// The cluster state in each member's database.
     pub(crate) databases: BTreeMap<Name, StoredState>,
-    /// What is known of the backup.
+    /// The facts of the backup to restore, if there is one.
     pub backup: Option<BackupFacts>,
     /// How many keys the cluster has. Members are asked only if there is a backup.
     pub(crate) keys: Option<u64>,
@@ -47,7 +47,7 @@ pub(crate) struct HalfDoneRestore {
     pub replaced: Option<Disk>,
 }
 
-/// What a backup holds, and what decides whether etcd can serve it.
+/// A summary of a backup, with the facts that decide whether etcd can serve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackupFacts {
     /// The revision that etcd has when it starts on this database.
@@ -80,7 +80,7 @@ impl RecoveryEvidence {
                 .any(|live| live.disturbances.contains_key(&Disturbance::Downgrade))
     }
 
-    /// The survey as it was before a half-done restore created its data.
+    /// Returns the survey as it was before a half-done restore created its data.
     pub(crate) fn survey_before_restore(&self) -> Survey {
         let mut survey = self.survey.clone();
         if let Some(restore) = &self.half_done_restore {
@@ -95,6 +95,8 @@ impl RecoveryEvidence {
 }
 
 impl BackupFacts {
+    /// Refuses an etcd version that is too old for this backup.
+    ///
     /// From 3.6 on, a restore keeps the cluster version, and an older etcd panics with `invalid downgrade`. The restore
     /// of 3.4 and 3.5 resets that version.
     pub(crate) fn check_etcd(self, etcd: Option<Version>) -> Result<(), Finding> {
@@ -102,6 +104,7 @@ impl BackupFacts {
         if etcd < Version::new(3, 6, 0) || !etcd.is_minor_before(wrote) {
             return Ok(());
         }
+
         let wrote = format!("{}.{}", wrote.major, wrote.minor);
         Err(Finding::refusal(
             "E0496",
@@ -122,6 +125,7 @@ impl Revisions {
     /// By how much a new cluster raises its revisions, so that no watcher goes back in time.
     pub(crate) const BUMP: u64 = 1_000_000_000;
 
+    /// Returns the number of revisions that restoring the backup loses.
     pub(crate) const fn given_up(self) -> u64 {
         self.live.saturating_sub(self.backup)
     }

@@ -6,18 +6,19 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::action::Origin;
 use crate::cluster::member::ClusterId;
 
-/// The marker's file in `member/`. It therefore appears, moves and disappears together with the restored data.
+/// The name of the restore marker. It is in `member/`, so it appears, moves and disappears together with the restored
+/// data.
 pub(crate) const MARKER_FILE: &str = "restored.json";
 
 /// Restored data on which etcd has never started.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct UnstartedRestore {
-    /// Absent if an `exec` program or a release before 0.6 has restored the data.
+    /// The marker that the restore left. Absent if an `exec` program or a release before 0.6 has restored the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub marker: Option<RestoreMarker>,
 }
 
-/// What a restore leaves on its host, so that anyone can plan it again.
+/// The parameters of a restore, which it saves on its host so that anyone can plan it again.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreMarker {
@@ -36,7 +37,7 @@ impl UnstartedRestore {
         Some(&self.marker.as_ref()?.from)
     }
 
-    /// The same in words.
+    /// Describes where the data came from, for messages.
     pub(crate) fn source(&self) -> String {
         match self.origin() {
             Some(Origin::Backup { path, .. }) => format!("the backup `{path}`"),
@@ -45,7 +46,7 @@ impl UnstartedRestore {
         }
     }
 
-    /// The writes that a start on this data gives up.
+    /// Describes the writes that are lost if etcd starts on this data.
     pub(crate) fn lost_writes(&self) -> &'static str {
         match self.origin() {
             Some(Origin::Backup { .. }) => "all writes after the backup",

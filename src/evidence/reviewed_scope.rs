@@ -10,19 +10,19 @@ use crate::base::text::sha256;
 use crate::cluster::member::ClusterId;
 use crate::evidence::given_settings::GivenSettings;
 
-/// The hex digits of a change id. With half as many, the author of a file could find two changes with one id.
+/// The number of hex digits in a change id. With half as many, the author of a file could find two changes with one id.
 pub(crate) const CHANGE_ID_LENGTH: usize = 32;
 
-/// A change, without the time, the leader, and the order of its steps.
+/// The part of a plan that a reviewer approves. It omits the time, the leader, and the order of the steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Scope {
-    /// Absent for a new cluster, whose id depends on the time.
+    /// The cluster that is changed. Absent for a new cluster, whose id depends on the time.
     #[serde(rename = "clusterID")]
     pub(crate) cluster: Option<ClusterId>,
     /// A digest of all that the topology file says, except the values of its secrets.
     pub(crate) file: String,
-    /// What is done, and which guards are overridden.
+    /// The effects of the change, and the safety checks that it overrides.
     pub(crate) effects: BTreeSet<String>,
     /// How many voters can be lost at the worst moment.
     pub(crate) min_can_lose: i64,
@@ -36,7 +36,7 @@ impl Scope {
         sha256(json::write(self).as_bytes()).chars().take(CHANGE_ID_LENGTH).collect()
     }
 
-    /// The id that etcdplan 0.2 gave this change, which did not cover the old values.
+    /// Returns the id that etcdplan 0.2 gave this change, which did not cover the old values.
     pub(crate) fn id_without_old_values(&self) -> String {
         Self { old_values: GivenSettings::default(), ..self.clone() }.id()
     }

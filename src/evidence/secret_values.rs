@@ -34,13 +34,14 @@ pub(crate) fn is_secret(name: &str, value: &str) -> bool {
         words().any(|word| without_userinfo(word) != word && !word.contains("@sha256:"));
     // etcdctl takes `name:password`.
     let is_login = name.ends_with("USER") && value.contains(':');
+
     if name == "ETCD_INITIAL_CLUSTER_TOKEN" && value.starts_with(BOOTSTRAP_TOKEN) {
         return false;
     }
     !value.is_empty() && (is_secret_name(&name) || has_flag || has_password || is_login)
 }
 
-/// `name` is in upper case.
+/// Whether an upper-case name suggests a secret value.
 pub(super) fn is_secret_name(name: &str) -> bool {
     let has_word = ["PASS", "SECRET", "TOKEN", "CREDENTIAL"].iter().any(|word| name.contains(word));
     let is_reference = name.starts_with("ETCD_AUTH_TOKEN") || name.ends_with("_FILE");
@@ -54,7 +55,7 @@ pub(crate) fn withhold(values: &mut Values) {
     }
 }
 
-/// A host's value as it is recorded in the facts. For a secret, the result reveals only whether it equals the
+/// Returns a host's value as it is recorded in the facts. For a secret, the result reveals only whether it equals the
 /// value in the topology file.
 pub(crate) fn redacted(key: &Key, value: &str, of_the_file: &Values) -> String {
     match of_the_file.get(key) {
@@ -73,12 +74,13 @@ pub(crate) fn redacted_foreign(key: &Key, value: &str) -> String {
     if may_hold_credentials || is_secret(&name, value) { OTHER } else { value }.to_owned()
 }
 
-/// A line of a log without these secrets, and without the values of words such as `PASSWORD=x`.
+/// Redacts a log line: hides these secrets, and the values in words such as `PASSWORD=x`.
 pub(crate) fn hidden_in(line: &str, secrets: &[String]) -> String {
     let line = without(line, secrets.iter());
     let is_name = |name: &str| {
         is_secret_name(&name.trim_matches(['"', '\'']).to_uppercase().replace('-', "_"))
     };
+
     let mut follows_flag = false;
     let words = line.split(' ').map(|word| {
         let is_value = std::mem::replace(
@@ -91,10 +93,12 @@ pub(crate) fn hidden_in(line: &str, secrets: &[String]) -> String {
             _ => word.to_owned(),
         }
     });
+
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Very short values are skipped, because they would match in almost every line.
+/// Replaces each of these secrets in a line with a placeholder. Very short values are skipped, because they would match
+/// in almost every line.
 fn without<'a>(line: &str, secrets: impl Iterator<Item = &'a String>) -> String {
     let mut secrets: Vec<_> = secrets.filter(|secret| secret.len() >= 4).collect();
     // One secret may be a part of another.
@@ -125,7 +129,7 @@ impl Secrets {
         Self { members, defaults: Variables::take(&mut topology.host.env, &mut topology.host.vars) }
     }
 
-    /// The entry with its secrets put back.
+    /// Returns the entry with its secrets put back.
     pub(crate) fn reveal(&self, entry: &MemberSpec) -> MemberSpec {
         let mut entry = entry.clone();
         if let Some(own) = self.members.get(&entry.name) {
@@ -145,7 +149,7 @@ impl Secrets {
         all.flat_map(|own| own.env.values().chain(own.vars.values()))
     }
 
-    /// The topology with its secrets put back.
+    /// Returns the topology with its secrets put back.
     pub(crate) fn reveal_all(&self, topology: &Topology) -> Topology {
         let members = topology.members.iter().map(|entry| self.reveal(entry)).collect();
         let mut topology = Topology { members, ..topology.clone() };
@@ -155,7 +159,7 @@ impl Secrets {
     }
 }
 
-/// The name of the first variable whose value was removed from this topology.
+/// Returns the name of the first variable whose value was removed from this topology.
 pub(crate) fn first_withheld(topology: &Topology) -> Option<&str> {
     let members = topology.members.iter().flat_map(|entry| [&entry.host.env, &entry.host.vars]);
     let mut variables = members.chain([&topology.host.env, &topology.host.vars]).flatten();
@@ -168,6 +172,7 @@ impl Variables {
     }
 }
 
+/// Replaces the secret values with a placeholder, and returns them.
 fn take(variables: &mut BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut taken = BTreeMap::new();
     for (name, value) in variables.iter_mut().filter(|(name, value)| is_secret(name, value)) {

@@ -29,11 +29,11 @@ pub(crate) struct SettingsRecord {
     pub is_managed_by_kubespray: bool,
 }
 
-/// What the settings of the file are compared with.
+/// The recorded settings that a plan compares the topology file with.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SettingsBase {
-    /// What each member was last given. A start reverts each of these settings that the file lacks.
+    /// The settings that each member was last given. A start reverts those that the file lacks.
     pub(crate) given: GivenSettings,
     /// The members whose hosts were found to have the file's settings, which the cluster has yet to record.
     #[serde(default, skip_serializing_if = "json::is_default")]
@@ -108,7 +108,7 @@ impl SettingsRecord {
         forget_reverted(&mut self.given, &mut self.originals, id, dropped);
     }
 
-    /// Takes in what a plan has learned from the hosts.
+    /// Updates the record with what a plan found on the hosts.
     pub(crate) fn update_from(&mut self, base: &SettingsBase) {
         for id in &base.found {
             // With `host.settings: check` the plan has no originals, but a later revert needs the recorded ones.
@@ -144,7 +144,7 @@ impl SettingsBase {
         !self.found.is_empty() || !self.corrected.is_empty() || !self.left_alone.is_empty()
     }
 
-    /// The settings that a member was given, and that its entry no longer names.
+    /// Returns the settings that a member was given, and that its entry no longer names.
     pub(crate) fn dropped(&self, id: MemberId, entry: &MemberSpec) -> BTreeSet<Key> {
         let is_dropped = |key: &&Key| {
             let is_kept = key.as_str() == QUOTA && self.kept_quotas.contains_key(&id);
@@ -155,6 +155,7 @@ impl SettingsBase {
                 && needs_revert
                 && (may_be_removed(key) || is_listener(key))
         };
+
         self.given
             .0
             .get(&id)
@@ -165,7 +166,7 @@ impl SettingsBase {
             .collect()
     }
 
-    /// The dropped settings that get a value back, with that value.
+    /// Returns the dropped settings that have an original to restore, with that value.
     pub(crate) fn restored(&self, id: MemberId, entry: &MemberSpec) -> Values {
         let mut restored = Values::new();
         for key in self.dropped(id, entry) {
@@ -177,7 +178,7 @@ impl SettingsBase {
         restored
     }
 
-    /// The entry as if it named the values that come back.
+    /// Returns the entry with the originals to restore and any kept quota filled in.
     pub(crate) fn with_originals<'e>(
         &self,
         id: MemberId,
@@ -198,17 +199,19 @@ impl SettingsBase {
                 host.env.insert(key.to_string(), value);
             }
         }
+
         entry
     }
 
-    /// The entry with a value for each dropped setting: its original, or an empty one that removes it.
+    /// Returns the entry with a value for each dropped setting: its original, or an empty one that removes it.
     pub(crate) fn with_reverts(&self, id: MemberId, entry: &MemberSpec) -> MemberSpec {
         let mut entry = self.with_originals(id, entry).into_owned();
         self.given.add_removals(id, &mut entry);
         entry
     }
 
-    /// What must change for a member to match its entry. A member without an id is new.
+    /// Returns the settings that must change for a member to match its entry, including reverts. `id` is `None` for a
+    /// new member.
     pub(crate) fn changes(&self, id: Option<MemberId>, entry: &MemberSpec) -> Vec<ChangedSetting> {
         match id {
             Some(id) => self.given.changes(Some(id), &self.with_originals(id, entry)),
@@ -216,14 +219,14 @@ impl SettingsBase {
         }
     }
 
-    /// The settings that a start of a member manages.
+    /// Returns the settings that a member's start writes or reverts, with their recorded originals.
     pub(crate) fn managed(&self, id: MemberId, entry: &MemberSpec) -> ManagedSettings {
         let mut named = settings_of(entry);
         named.extend(self.kept_quotas.get(&id).map(|quota| (Key::named(QUOTA), quota.clone())));
         ManagedSettings { named, dropped: self.dropped(id, entry), recorded: self.originals_of(id) }
     }
 
-    /// A member's recorded originals. A setting that an earlier release has recorded counts as not set.
+    /// Returns a member's recorded originals. A setting that an earlier release has recorded counts as not set.
     pub(crate) fn originals_of(&self, id: MemberId) -> Values {
         let mut originals = self.originals.0.get(&id).cloned().unwrap_or_default();
         for key in self.given.0.get(&id).into_iter().flat_map(BTreeMap::keys) {
@@ -250,7 +253,8 @@ impl SettingsBase {
     }
 }
 
-/// A removal stays on record, because a host to which the member moves may still have the setting.
+/// Removes the `dropped` settings and their originals from the record. A removal stays on record, because a host to
+/// which the member moves may still have the setting.
 fn forget_reverted(
     given: &mut GivenSettings,
     originals: &mut RecordedOriginals,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::MemberId;
 
-/// What each survivor had received from its peers, after it had received nothing for 5 s.
+/// The peer traffic counters of each survivor, after they had not changed for 5 s.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Silence(pub BTreeMap<MemberId, Received>);
 
@@ -17,6 +17,6 @@ pub struct Silence(pub BTreeMap<MemberId, Received>);
 pub struct Received {
     /// When the process started, in milliseconds since 1970 by its own clock.
     pub started_at: u64,
-    /// The sum of its counters.
+    /// The total bytes received from all peers.
     pub bytes: u64,
 }

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::member::MemberId;
 use crate::evidence::histogram::Histogram;
 
-/// What a member's metrics have shown. They are read several times, which divides the window into intervals.
+/// A member's performance metrics. They are read several times, which divides the measurement window into intervals.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Speed {
-    /// By the member's own clock.
+    /// How long the process has run, by the member's own clock.
     pub uptime_seconds: Option<u64>,
     /// Whether it was the leader at any reading.
     pub has_led: bool,
@@ -21,9 +21,9 @@ pub(crate) struct Speed {
     pub expects_entries: bool,
     pub wal_fsync: Latency,
     pub backend_commit: Latency,
-    /// etcd's own probes of each peer.
+    /// The round-trip time to each peer, from etcd's own probes.
     pub round_trips: BTreeMap<MemberId, Latency>,
-    /// The first leader of a process is not counted.
+    /// The leader changes that the member has seen. The first leader of a process is not counted.
     pub leader_changes: Counter,
     /// How often it has handed the leadership over because a client asked for that.
     #[serde(default)]
@@ -39,11 +39,11 @@ pub(crate) struct Speed {
     pub slow_watchers: Gauge,
 }
 
-/// What a member's process uses, and what its clients ask of it.
+/// The resource usage and client load of a member's process.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Process {
-    /// In the window. 100 is one core.
+    /// The CPU usage during the measurement window. 100 is one core.
     pub cpu_percent: Option<u64>,
     /// How many cores Go may use. Older versions do not say.
     pub cores: Option<u64>,
@@ -52,7 +52,7 @@ pub(crate) struct Process {
     pub open_files_limit: Option<u64>,
     pub watchers: u64,
     pub watch_streams: u64,
-    /// The values that it has stored since its start, and their size.
+    /// The number of values stored since the process started. `put_bytes` is their total size.
     pub puts: u64,
     pub put_bytes: u64,
     pub per_second: ClientLoad,
@@ -62,12 +62,12 @@ pub(crate) struct Process {
     pub clock_ahead_seconds: Option<i64>,
 }
 
-/// The work for clients in the window, without etcdplan's own reads.
+/// A member's client load during the measurement window, without etcdplan's own reads.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct ClientLoad {
     pub reads: u64,
-    /// Of the whole cluster, since every member applies them.
+    /// The writes of the whole cluster, since every member applies them.
     pub writes: u64,
     pub logins: u64,
     pub watch_events: u64,
@@ -85,22 +85,22 @@ pub(crate) struct Latency {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Counter {
     pub since_start: u64,
-    /// What each interval of the window has added.
+    /// The increase during each interval of the measurement window.
     pub increases: Vec<u64>,
 }
 
-/// The value at each reading.
+/// The values of a gauge metric, one for each reading.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Gauge(pub Vec<u64>);
 
 /// The times of reads that etcdplan has sent to a member during the window.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Reads {
-    /// These need no peer, so they measure the network path from this machine.
+    /// The times of serializable reads. They need no peer, so they measure the network path from this machine.
     pub serializable: Histogram,
-    /// For these it asks the leader, and the leader asks a quorum.
+    /// The times of linearizable reads, for which the member asks the leader, and the leader asks a quorum.
     pub linearizable: Histogram,
-    /// How many of those got no answer. Each counts with the time until it was given up.
+    /// The number of linearizable reads that got no answer. Each counts with the time until it was abandoned.
     #[serde(default)]
     pub unanswered: u64,
 }
@@ -116,14 +116,15 @@ impl Counter {
         self.increases.iter().sum()
     }
 
-    /// Whether it rose in most intervals. One stall can add much to a single interval.
+    /// Whether the counter rose in most intervals. The total would mislead, because one stall can add much to one
+    /// interval.
     pub(crate) fn keeps_rising(&self) -> bool {
         self.increases.iter().filter(|increase| **increase > 0).count() * 2 > self.increases.len()
     }
 }
 
 impl Gauge {
-    /// What it has had throughout the window. A single reading does not show that.
+    /// Returns the lowest value in the window. Returns 0 for a single reading, which does not show a lasting level.
     pub(crate) fn least(&self) -> u64 {
         self.0.iter().copied().min().filter(|_| self.0.len() > 1).unwrap_or_default()
     }
@@ -139,12 +140,13 @@ impl Reads {
         self.linearizable.count().saturating_sub(self.unanswered)
     }
 
-    /// How long the usual linearizable read has waited inside the cluster.
+    /// Returns how long the median linearizable read waited inside the cluster.
     pub(crate) fn usual_wait(&self) -> Option<Duration> {
         Some(self.linearizable.median()?.saturating_sub(self.serializable.median()?))
     }
 
-    /// How long the quickest one has waited. Load delays some reads, and distance delays all.
+    /// Returns how long the fastest linearizable read waited inside the cluster. Load delays some reads, and distance
+    /// delays all.
     pub(crate) fn least_wait(&self) -> Option<Duration> {
         Some(self.linearizable.shortest()?.saturating_sub(self.serializable.shortest()?))
     }

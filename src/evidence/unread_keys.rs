@@ -13,14 +13,15 @@ const ADD_ROLE: &str = "if the user has no role, add one first: `etcdctl role ad
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum UnreadKeys {
-    /// The user lacks the right, as this message of etcd says.
+    /// The user lacks permission. Holds etcd's message.
     Denied(Text),
     /// Any other reason.
     Failed(Text),
 }
 
 impl UnreadKeys {
-    /// Tells a user what stays hidden. Other failures pass, or show in the health of the members.
+    /// Returns a warning if the user lacks permission. Other failures are temporary, or show in the health of the
+    /// members.
     pub(crate) fn warning(&self) -> Option<Finding> {
         let Self::Denied(why) = self else { return None };
         let message = "this user may not read the keys under `etcdplan/`, so an unfinished apply goes unnoticed";

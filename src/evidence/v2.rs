@@ -13,10 +13,10 @@ use crate::cluster::survey::Disk;
 use crate::evidence::restored_data::UnstartedRestore;
 use crate::topology::Topology;
 
-/// The first version that does not start on data with such keys.
+/// The first version that does not start on data with v2 keys.
 pub(crate) const WITHOUT_V2: Version = Version::new(3, 6, 0);
 
-/// What a disk or a member shows.
+/// Whether a disk or a member has keys of the v2 API.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "they would change the form of the schema")]
@@ -47,18 +47,18 @@ pub struct Inspection {
     /// Whether a part of the log is missing or unreadable. Only the host itself knows that.
     #[serde(skip)]
     pub has_incomplete_log: bool,
-    /// What its database says about the cluster.
+    /// The cluster state in the database.
     #[serde(flatten)]
     pub database: StoredState,
     /// Present if the data was restored, and etcd has never started on it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unstarted_restore: Option<UnstartedRestore>,
-    /// The old data that such a restore has renamed.
+    /// The old data that the restore in `unstarted_restore` renamed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Box<Self>>,
 }
 
-/// What a database says about its cluster. All is absent if the database cannot be read.
+/// The cluster state that a database stores. All fields are empty if the database cannot be read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct StoredState {
@@ -80,7 +80,8 @@ pub struct StoredState {
 }
 
 impl Inspection {
-    /// Like [`Disk::from_json`]. Earlier releases print fewer of the other fields.
+    /// Parses the output of `etcdplan inspect`, like [`Disk::from_json`]. The other fields are optional, because
+    /// earlier releases print fewer.
     pub(crate) fn from_json(member: &Name, text: &str) -> Result<Option<Self>, Finding> {
         #[derive(Default, Deserialize)]
         #[serde(default, rename_all = "camelCase")]
@@ -91,6 +92,7 @@ impl Inspection {
             unstarted_restore: Option<UnstartedRestore>,
             replaced: Option<serde_json::Value>,
         }
+
         let database = json::read(text).unwrap_or_default();
         let Fields { v2_keys, revision, stale_members, unstarted_restore, replaced } =
             json::read(text).unwrap_or_default();
@@ -98,6 +100,7 @@ impl Inspection {
             Some(old) => Self::from_json(member, &old.to_string())?.map(Box::new),
             None => None,
         };
+
         Ok(Disk::from_json(member, text)?.map(|disk| Self {
             disk,
             v2_keys,
@@ -111,7 +114,7 @@ impl Inspection {
     }
 }
 
-/// A disk or a member, and what it shows.
+/// Whether one named disk or member has v2 keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct V2KeysReport {
     pub(crate) name: String,
@@ -128,6 +131,7 @@ pub(crate) fn warning(
         witnesses.iter().filter(move |witness| witness.keys == keys).map(|witness| &*witness.name)
     };
     let is_said = |keys| saying(keys).next().is_some();
+
     let evidence = if is_said(V2Keys::Present) {
         format!("v2 keys were found on {}", saying(V2Keys::Present).collect::<Vec<_>>().join(", "))
     } else if is_said(V2Keys::Absent) {
@@ -141,6 +145,7 @@ pub(crate) fn warning(
     } else {
         "could not check whether there are any v2 keys".to_owned()
     };
+
     let message = format!("{product} will not have the v2 API keys");
     Some(Finding::warning("W0489", message).detail(evidence))
 }

@@ -1,4 +1,4 @@
-//! Whom a running member has lately turned away, by its log.
+//! Finds the peers and clients that a running member has recently rejected, according to its log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,22 +9,25 @@ use crate::base::text::Text;
 use crate::base::url::Url;
 use crate::cluster::member::{ClusterId, MemberId};
 
-/// A member calls many times a second, but a gRPC client waits up to this long between two attempts.
+/// How long a client's rejection counts as current. Members retry many times a second, but a gRPC client waits up to
+/// this long.
 const CLIENT_SECONDS: i64 = 120;
 
+/// The peers and clients that a member has recently rejected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Callers {
-    /// The members of other clusters. etcd 3.4 logs only their cluster, and no version logs their address.
+    /// The callers that are members of other clusters. etcd 3.4 logs only their cluster, and no version logs their
+    /// address.
     pub foreign: BTreeSet<(ClusterId, Option<MemberId>)>,
-    /// The addresses that are connected to the peer port, if there are such members.
+    /// The addresses that are connected to the peer port, if `foreign` is not empty.
     pub connected: BTreeSet<String>,
     /// Why the certificate of a client was last rejected, by its address.
     pub rejected: BTreeMap<String, Text>,
 }
 
 impl Callers {
-    /// `zone` is that of the host, such as `+0100`.
+    /// Collects the recent rejections from a member's logs. `zone` is the host's time zone, such as `+0100`.
     pub(crate) fn read(sources: &[String], now: i64, zone: &str) -> Self {
         let mut callers = Self::default();
         for line in sources.iter().flat_map(|source| source.lines()) {
@@ -37,10 +40,12 @@ impl Callers {
         Url::observed(&format!("http://{socket}")).canonical_host()
     }
 
+    /// Records the caller in a log line, if the line is a recent rejection.
     fn add(&mut self, line: &str, now: i64, zone: &str) -> Option<()> {
         let json = structured(line);
         let field = |name: &str| json.as_ref()?.fields.get(name)?.as_str();
         let between = |start, end| Some(line.split_once(start)?.1.split_once(end)?.0);
+
         let (age, message) = if let Some(json) = &json {
             let number = || json.ts.to_string().split('.').next()?.parse().ok();
             (now.saturating_sub(json.ts.as_str().and_then(time_of).or_else(number)?), &*json.msg)
@@ -51,6 +56,7 @@ impl Callers {
                 [zone, "Z"].into_iter().filter_map(|zone| time_of(&format!("{local}{zone}")));
             (times.map(|time| (now - time).abs()).min()?, line.split_once(": ")?.1)
         };
+
         if message.starts_with("request cluster ID mismatch") && age <= CURRENT_SECONDS {
             let cluster = field("remote-peer-cluster-id").or_else(|| between("(got ", " "))?;
             let member = field("remote-peer-server-name").and_then(|id| id.parse().ok());

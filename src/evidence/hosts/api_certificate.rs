@@ -7,7 +7,8 @@ use crate::evidence::certificates::{Validity, WARNING_DAYS};
 use crate::evidence::hosts::{Certificate, FileState, HostFacts, Sites};
 
 impl Sites {
-    /// One finding for the certificates that do not work, and one for those that expire soon.
+    /// Checks the API servers' client certificates. Returns at most one finding for the broken ones, and one for those
+    /// that expire soon.
     pub(crate) fn api_certificates(&self) -> impl Iterator<Item = Finding> + use<> {
         let mut broken = Finding::problem(
             code::API_CERTIFICATE,
@@ -15,6 +16,7 @@ impl Sites {
         );
         let mut ending =
             Finding::problem("W0360", "the API server's client certificate for etcd expires soon");
+
         for site in &self.0 {
             let (Ok(facts), host) = (site.facts(), &site.host) else { continue };
             let Some(path) = facts.api_certificate() else { continue };
@@ -27,6 +29,7 @@ impl Sites {
                     (None, _) => continue,
                 };
             finding.details.push(format!("`{host}`: `{path}` {problem}").into());
+
             let is_of_kubeadm = facts.kubeadm_certificates().values().any(|own| own == path);
             let help = match facts.certificate_at(path) {
                 Some(_) if is_of_kubeadm => Remedy::RenewOnHost.into(),
@@ -36,6 +39,7 @@ impl Sites {
             };
             finding.help.extend((!finding.help.contains(&help)).then_some(help));
         }
+
         let broken =
             broken.detail("`kubectl` fails there as soon as the API server needs a new connection");
         [broken, ending].into_iter().filter(|finding| !finding.help.is_empty())
@@ -47,6 +51,7 @@ impl HostFacts {
         self.api_server.as_ref()?.client_certificate.as_deref()
     }
 
+    /// Returns the reason why the API server's client certificate does not work, if any.
     pub(crate) fn api_certificate_fault(&self) -> Option<String> {
         let path = self.api_certificate()?;
         let own = match self.readiness.files.get(path)? {
@@ -54,6 +59,7 @@ impl HostFacts {
             FileState::Missing => return Some("is missing".to_owned()),
             _ => return Some("has no certificate".to_owned()),
         };
+
         // Without a CA file, etcd asks for no certificate.
         let settings = self.running().cloned().or_else(|| self.settings())?;
         let ca_path = self.supervisor.host_path(settings.get("ETCD_TRUSTED_CA_FILE")?)?;
@@ -61,12 +67,14 @@ impl HostFacts {
         if self.certificate_at(&ca_path).is_some_and(|trusted| !trusted.all().any(has_signed)) {
             return Some(format!("is not signed by a CA in `{ca_path}`"));
         }
+
         if !own.is_for_clients {
             return Some("has an extended key usage without clientAuth".to_owned());
         }
         Validity::new(own, path).fault(self.readiness.time?)
     }
 
+    /// Whether the certificate at `path` is invalid, expires soon, or is an API server's that etcd would reject.
     pub(super) fn needs_renewal(&self, path: &str) -> bool {
         let is_due = self.certificate_at(path).zip(self.readiness.time).map(|(own, now)| {
             now < own.begins || Validity::new(own, path).days_left(now) < WARNING_DAYS

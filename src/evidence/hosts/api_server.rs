@@ -15,52 +15,53 @@ use crate::evidence::hosts::{ManifestState, Site, Sites};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ApiServer {
-    /// Where the kubelet reads its manifest, and any backup copy in the same folder.
+    /// The paths of the API server's manifest and of any backup copies in the same directory.
     pub manifests: Vec<String>,
-    /// Whether a recovery has given those files names that the kubelet ignores.
+    /// Whether a recovery has stopped the API server, by renaming its manifests so that the kubelet ignores them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_stopped: bool,
-    /// `--etcd-servers`.
+    /// The etcd URLs in `--etcd-servers`.
     pub etcd_servers: Urls,
-    /// `--etcd-certfile`, as a path on the host.
+    /// The path on the host of the client certificate in `--etcd-certfile`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub client_certificate: Option<String>,
-    /// The address and port at which its own host reaches it.
+    /// The address and port at which the API server is reached from its own host.
     pub address: String,
 }
 
 /// What an API server answers at `/readyz`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ApiReadiness {
-    /// It takes requests.
+    /// The API server accepts requests.
     Ready,
-    /// It says that it is not ready, or does not answer.
+    /// The API server reports that it is not ready, or does not answer.
     NotReady,
-    /// Why it cannot be asked.
+    /// The API server cannot be asked, for this reason.
     Unknown(String),
 }
 
-/// What the check before a run has found of Kubernetes.
+/// The Kubernetes control plane, as the host check before a run found it.
 #[derive(Clone, Debug, Default)]
 pub struct ControlPlane {
-    /// By host.
+    /// The API server on each host that has one.
     pub api_servers: BTreeMap<String, ApiServer>,
     /// The new members that only kubeadm can add, each with the refusal that says how.
     pub left_to_kubeadm: BTreeMap<Name, Finding>,
 }
 
 impl ApiServer {
-    /// The command that restarts the static pods with these `files` on its host.
+    /// Returns the command that restarts the static pods with these `files` on its host.
     pub(crate) fn restart_command(&self, files: &str) -> String {
         restart_pods(self.manifests.first().map_or("", String::as_str), files)
     }
 
-    /// Says that this API server is stopped, and how to start it.
+    /// Builds the warning that this API server is still stopped, with the command that starts it.
     pub(crate) fn still_stopped(&self, host: &str) -> Finding {
         let put_back = |manifest: &String| {
             shell_words::join(["sudo", "mv", "-n", &ManifestState::parked(manifest), manifest])
         };
         let command = self.manifests.iter().map(put_back).collect::<Vec<_>>().join(" && ");
+
         Finding::warning(
             code::API_SERVER_STOPPED,
             format!("the API server on `{host}` is still stopped"),
@@ -71,6 +72,7 @@ impl ApiServer {
 }
 
 impl ControlPlane {
+    /// Returns a warning for each API server that is still stopped.
     pub(crate) fn stopped(&self) -> impl Iterator<Item = Finding> {
         let stopped = self.api_servers.iter().filter(|(_, server)| server.is_stopped);
         stopped.map(|(host, server)| server.still_stopped(host))
@@ -83,8 +85,10 @@ impl Site {
     }
 }
 
-/// The command that restarts the static pods whose `files` are beside `manifest`. `pkill` would also hit ordinary pods
-/// with such programs. The kubelet ignores a subfolder, and looks for changes at least every 20 s.
+/// Returns the command that restarts the static pods whose `files` are beside `manifest`.
+///
+/// `pkill` would also hit ordinary pods with such programs. The kubelet ignores a subfolder, and looks for changes at
+/// least every 20 s.
 pub(super) fn restart_pods(manifest: &str, files: &str) -> String {
     let folder = shell_words::quote(manifest.rsplit_once('/').unwrap_or_default().0);
     let script =
@@ -93,7 +97,7 @@ pub(super) fn restart_pods(manifest: &str, files: &str) -> String {
 }
 
 impl Sites {
-    /// The API server of each host that has one.
+    /// Returns the API server of each host that has one.
     pub(crate) fn api_servers(&self) -> BTreeMap<String, ApiServer> {
         let found = |site: &Site| Some((site.host.clone(), site.api_server()?.clone()));
         self.0.iter().filter_map(found).collect()

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::json::is_default;
 use crate::evidence::hosts::disks::ListedMount;
 
-/// What matters only to a reboot.
+/// The facts about a host that matter only for a reboot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct BootFacts {
@@ -16,7 +16,7 @@ pub(crate) struct BootFacts {
     /// The mount point of the data or the WAL, if that file system is in memory.
     #[serde(skip_serializing_if = "is_default")]
     pub volatile_mount: Option<String>,
-    /// The same, if neither `/etc/fstab` nor a unit mounts it.
+    /// The mount point of the data or the WAL, if neither `/etc/fstab` nor a unit mounts it.
     #[serde(skip_serializing_if = "is_default")]
     pub unlisted_mount: Option<String>,
     /// The mounts that decide where the data and the WAL are after a boot.

@@ -19,9 +19,9 @@ use crate::config::KeyAlgorithm;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Certificate {
-    /// The first moment at which it is valid, in seconds since 1970.
+    /// The start of the validity period, in seconds since 1970.
     pub begins: i64,
-    /// The last moment at which it is valid, in seconds since 1970.
+    /// The end of the validity period, in seconds since 1970.
     pub expires: i64,
     /// The addresses and names that it is valid for.
     pub names: Vec<String>,
@@ -30,10 +30,10 @@ pub(crate) struct Certificate {
     /// Whether its extended key usage rules out a server.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lacks_server_auth: bool,
-    /// Whom it was issued to.
+    /// The party that the certificate was issued to.
     #[serde(default, skip_serializing_if = "is_default")]
     pub subject: Party,
-    /// Who has signed it.
+    /// The CA that signed the certificate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub issuer: Party,
     /// The whole certificate in Base64, for its public key and its signature.
@@ -55,7 +55,7 @@ pub(crate) struct Party {
 }
 
 impl Party {
-    /// Its common name. Of several, Go takes the last.
+    /// Returns the common name. If there are several, returns the last, as Go does.
     pub(crate) fn common_name(&self) -> Option<&str> {
         let parts = self.name.split(", ").flat_map(|part| part.split(" + "));
         parts.filter_map(|part| part.strip_prefix("CN=")).last()
@@ -80,6 +80,7 @@ impl Certificate {
 
     pub(crate) fn from_der(der: &[u8]) -> Option<Self> {
         let (_, certificate) = parse_x509_certificate(der).ok()?;
+
         let mut subject = Party { name: certificate.subject().to_string(), key_id: None };
         let mut issuer = Party { name: certificate.issuer().to_string(), key_id: None };
         for extension in certificate.extensions() {
@@ -93,9 +94,11 @@ impl Certificate {
                 _ => {}
             }
         }
+
         let names = certificate.subject_alternative_name().ok()?;
         let names = names.iter().flat_map(|names| &names.value.general_names);
         let usage = certificate.extended_key_usage().ok()?;
+
         Some(Self {
             begins: certificate.validity().not_before.timestamp(),
             expires: certificate.validity().not_after.timestamp(),
@@ -111,7 +114,7 @@ impl Certificate {
         })
     }
 
-    /// The type of its public key, if that is RSA or ECDSA.
+    /// Returns the type of its public key, if that is RSA or ECDSA.
     pub(crate) fn key_algorithm(&self) -> Option<KeyAlgorithm> {
         let der = BASE64_STANDARD.decode(&self.der).ok()?;
         let (_, certificate) = parse_x509_certificate(&der).ok()?;
@@ -122,31 +125,36 @@ impl Certificate {
         }
     }
 
-    /// This certificate and those that follow it in its file.
+    /// Returns this certificate and those that follow it in its file.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(&self.following)
     }
 
-    /// Whether Go takes `ca` for the issuer. It goes by the name and the signature, and uses key ids only to order the
-    /// candidates: tools compute different ids for the same key. Here they decide only if the signature cannot.
+    /// Whether Go would accept `ca` as the issuer.
+    ///
+    /// Go checks the name and the signature, and uses key ids only to order the candidates, because tools compute
+    /// different ids for the same key. Here, the ids decide only if the signature cannot be checked.
     pub(crate) fn is_issued_by(&self, ca: &Self) -> bool {
         let ids = self.issuer.key_id.as_ref().zip(ca.subject.key_id.as_ref());
         let ids_fit = ids.is_none_or(|(wanted, present)| wanted == present);
         self.issuer.name == ca.subject.name && self.has_signature_of(ca).unwrap_or(ids_fit)
     }
 
-    /// `None`: the algorithm is not supported, or an earlier release has recorded the certificates.
+    /// Whether `ca` signed this certificate. Returns `None` if the algorithm is unsupported, or if an earlier release
+    /// recorded the certificates.
     fn has_signature_of(&self, ca: &Self) -> Option<bool> {
         let (own_der, ca_der) =
             (BASE64_STANDARD.decode(&self.der).ok()?, BASE64_STANDARD.decode(&ca.der).ok()?);
         let (_, own) = parse_x509_certificate(&own_der).ok()?;
         let (_, ca) = parse_x509_certificate(&ca_der).ok()?;
         let (key, signed) = (ca.public_key(), own.tbs_certificate.as_ref());
+
         // ring reports a key of any other size as a wrong signature. The encoding adds a byte to 2048 to 8192 bits.
         if matches!(key.parsed(), Ok(PublicKey::RSA(rsa)) if !(257..=1025).contains(&rsa.modulus.len()))
         {
             return None;
         }
+
         let has = |der: &[u8], id: &[u8]| der.windows(id.len()).any(|bytes| bytes == id);
         let fitting = ALGORITHMS.all.iter().filter(|algorithm| {
             has(key.raw, &algorithm.public_key_alg_id())
@@ -171,10 +179,12 @@ impl Certificate {
     }
 }
 
+/// Returns a subject alternative name as text, if it is a DNS name or an IP address.
 fn name(name: &GeneralName<'_>) -> Option<String> {
     if let GeneralName::DNSName(name) = name {
         return Some((*name).to_owned());
     }
+
     let GeneralName::IPAddress(bytes) = name else { return None };
     let v4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
     let address = v4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));

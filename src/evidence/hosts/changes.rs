@@ -13,7 +13,7 @@ use crate::config::{Key, Place};
 pub(crate) struct MemberChanges {
     /// The member, as the plan calls it.
     pub member: Name,
-    /// Its host.
+    /// The host that the settings are written to.
     pub host: String,
     /// For a new pod or container: its data directory on the host. Its settings contain the path inside the
     /// container.
@@ -26,7 +26,7 @@ pub(crate) struct MemberChanges {
 /// as `(secret)` otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct SettingChange {
-    /// The setting.
+    /// The name of the setting.
     #[serde(rename = "name")]
     pub key: Key,
     /// Its stored value; absent if it has none.
@@ -38,7 +38,7 @@ pub(crate) struct SettingChange {
 }
 
 impl SettingChange {
-    /// The changes of each file.
+    /// Groups changes by the file that they are written to.
     pub(crate) fn by_file(changes: &[Self]) -> BTreeMap<&str, Vec<&Self>> {
         let mut files = BTreeMap::<_, Vec<_>>::new();
         for change in changes {
@@ -47,17 +47,17 @@ impl SettingChange {
         files
     }
 
-    /// The line that is removed, in the syntax of its file.
+    /// Returns the line that is removed, in the syntax of its file.
     pub(crate) fn old_line(&self) -> Option<String> {
         self.from.as_ref().map(|value| self.place.syntax.line(&self.key, value))
     }
 
-    /// The line that is added.
+    /// Returns the line that is added, in the syntax of its file.
     pub(crate) fn new_line(&self) -> Option<String> {
         self.to.as_ref().map(|value| self.place.syntax.line(&self.key, value))
     }
 
-    /// Both lines, as `diff` marks them.
+    /// Returns the removed and the added line, with the `-` and `+` prefixes of a diff.
     pub(crate) fn diff(&self) -> impl Iterator<Item = String> {
         let old = self.old_line().map(|line| format!("- {line}"));
         old.into_iter().chain(self.new_line().map(|line| format!("+ {line}")))

@@ -19,22 +19,22 @@ pub(crate) struct Container {
     pub store: Option<String>,
     /// The ids of the member's containers that exist, and the name of its next one if that is known.
     pub names: Vec<String>,
-    /// Folders of the host, and named volumes.
+    /// The host directories and named volumes that are mounted into the container.
     pub mounts: Vec<Mount>,
-    /// The paths inside that a new container would not find again, or that the host sees only while it runs.
+    /// The paths in the container whose content a new container would lose, or that the host sees only while it runs.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unreliable: Vec<String>,
-    /// `USER` or `USER:GROUP`, unless the image decides.
+    /// The user that etcd runs as: `USER` or `USER:GROUP`. Absent if the image decides.
     #[serde(default, skip_serializing_if = "is_default")]
     pub user: Option<String>,
-    /// The folder inside from which relative paths start.
+    /// The working directory in the container, from which relative paths start.
     #[serde(default, skip_serializing_if = "is_default")]
     pub working_dir: Option<String>,
     /// The restart policy in its compose file.
     #[serde(default, skip_serializing_if = "is_default")]
     pub restart_policy: Option<String>,
     pub has_host_network: bool,
-    /// The ports of the host that lead into a network of its own.
+    /// The host ports that are forwarded into the container's own network.
     #[serde(default, skip_serializing_if = "is_default")]
     pub published_ports: Vec<u16>,
 }
@@ -43,10 +43,10 @@ pub(crate) struct Container {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Standalone {
-    /// `container NAME`, or `service NAME in FOLDER` for compose.
+    /// The name in messages: `container NAME`, or `service NAME in FOLDER` for compose.
     pub name: String,
     pub container: Container,
-    /// Where a new container is made from. Without it, only the existing one can be started.
+    /// The compose service that can recreate the container. Without one, only the existing container can be started.
     pub compose: Option<Compose>,
     /// Whether the engine starts the existing container at boot.
     pub starts_at_boot: bool,
@@ -62,18 +62,19 @@ pub(crate) struct Compose {
     pub service: String,
 }
 
-/// What happens if compose makes a member's container again.
+/// The consequences of compose recreating a member's container.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Recreation {
-    /// Whether the file or its image has changed since the container was made, so that any start makes it again.
-    /// Some versions of compose also say so of an unchanged service with an `env_file`.
+    /// Whether any start recreates the container, because its file or image has changed. Some versions of compose also
+    /// report this for an unchanged service with an `env_file`.
     pub is_due: bool,
-    /// Compose 1 fails on an image of Docker 26 or later, after it has stopped the old container.
+    /// Whether recreating the container would fail. Compose 1 fails on an image of Docker 26 or later, after it has
+    /// stopped the old container.
     pub would_fail: bool,
-    /// What only the existing container has, in words.
+    /// Descriptions of what the existing container has and a new one would lack.
     pub losses: Vec<String>,
-    /// The files that were put into it.
+    /// The files that were added to the existing container.
     pub files: Vec<String>,
 }
 
@@ -81,7 +82,7 @@ pub(crate) struct Recreation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Unsupported {
-    /// A swarm decides where and whether it runs.
+    /// Docker Swarm decides where and whether the container runs.
     Swarm,
     /// The engine belongs to a user, so root does not see its containers.
     Rootless,
@@ -92,7 +93,7 @@ pub(crate) enum Unsupported {
 }
 
 impl Container {
-    /// Where a path inside is on the host. `None`: it is in no volume that lasts.
+    /// Translates a path in the container to the host. Returns `None` if it is not in a persistent volume.
     pub(crate) fn host_path(&self, path: &str) -> Option<String> {
         let path = &Path::new(self.working_dir.as_deref().unwrap_or("/"))
             .join(path)
@@ -103,7 +104,7 @@ impl Container {
         Mount::on_host(&self.mounts, path).filter(|_| !self.is_unreliable(path))
     }
 
-    /// The closest mount decides.
+    /// Whether a path in the container is under one of the `unreliable` paths. The closest mount decides.
     pub(crate) fn is_unreliable(&self, path: &str) -> bool {
         let depth = |folder: &String| Path::new(path).starts_with(folder).then_some(folder.len());
         self.unreliable.iter().filter_map(depth).max()

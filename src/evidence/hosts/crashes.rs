@@ -7,20 +7,20 @@ use serde::{Deserialize, Serialize};
 use crate::base::amount::age;
 use crate::base::json::is_default;
 
-/// How long a crash counts, in seconds. The kubelet waits up to 5 minutes between two starts.
+/// How long a crash counts towards a crash loop, in seconds. The kubelet waits up to 5 minutes between two starts.
 pub(crate) const CRASH_WINDOW: u64 = 15 * 60;
 
 /// The shortest uptime that ends a crash loop, in seconds.
 const STABLE_UPTIME: u64 = 60;
 
-/// After this many seconds, etcd has accepted its settings, files and ports.
+/// The length of etcd's startup, in seconds. By then, etcd has accepted its settings, files and ports.
 const STARTUP: u64 = 2;
 
-/// What the supervisor recorded since somebody last started etcd, or booted its host.
+/// The crashes that the supervisor recorded since somebody last started etcd or booted its host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct CrashHistory {
-    /// The oldest comes first.
+    /// The crashes, oldest first.
     pub crashes: Vec<Crash>,
     /// How long the current process has run. Absent between a crash and the next start.
     pub uptime_seconds: Option<u64>,
@@ -34,7 +34,7 @@ pub(crate) struct CrashHistory {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Crash {
     pub seconds_ago: u64,
-    /// How long that process ran, if its start is on record.
+    /// How long the crashed process ran, if its start is on record.
     pub uptime_seconds: Option<u64>,
     pub exit: ExitReason,
 }
@@ -59,12 +59,14 @@ pub(crate) struct CrashLoop {
 }
 
 impl CrashHistory {
+    /// Whether etcd has crashed, and has not yet stayed up long enough to count as stable.
     pub(super) fn may_crash_again(&self) -> bool {
         let Some(last) = self.crashes.last() else { return false };
         let enough_uptime = if last.is_failed_start() { STARTUP } else { STABLE_UPTIME };
         self.uptime_seconds <= Some(enough_uptime) || self.crash_loop().is_some()
     }
 
+    /// Detects two or more recent crashes that the current process has not outlasted.
     pub(super) fn crash_loop(&self) -> Option<CrashLoop> {
         let mut recent = self.crashes.clone();
         recent.retain(|crash| crash.seconds_ago <= CRASH_WINDOW);

@@ -10,15 +10,15 @@ use crate::base::json::is_default;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct FileSystem {
     pub mount_point: String,
-    /// Paths with the same number share their room.
+    /// The device number. Paths on the same device share their free space.
     pub device: u64,
-    /// The room for any user, which is 0 if no inode is left. Absent if the file system has no size.
+    /// The free space for any user, or 0 if no inode is left. Absent if the file system has no size.
     #[serde(rename = "freeKiB")]
     pub free_kib: Option<u64>,
-    /// Absent in earlier recordings.
+    /// The total size of the file system. Absent in earlier recordings.
     #[serde(rename = "sizeKiB", default, skip_serializing_if = "Option::is_none")]
     pub size_kib: Option<u64>,
-    /// The room that root has besides.
+    /// The additional free space that is reserved for root.
     #[serde(rename = "reservedKiB")]
     pub reserved_kib: u64,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -33,7 +33,7 @@ pub(crate) struct FileSystem {
 pub(crate) struct ListedMount {
     pub point: String,
     pub file: String,
-    /// The disk, as that file names it.
+    /// The disk to mount, as `file` names it.
     pub source: String,
     /// Whether anything is mounted there now.
     pub is_mounted: bool,
@@ -55,8 +55,8 @@ pub(crate) enum AtBoot {
     Missing,
     /// The line has `noauto`, or the unit is not enabled.
     Manual,
-    /// It expects another type of file system than the one that is mounted now.
+    /// The mount expects a different file system type than the one that is mounted now.
     WrongType,
-    /// It has the option `ro`.
+    /// The mount has the `ro` option.
     ReadOnly,
 }

@@ -10,7 +10,7 @@ use crate::evidence::hosts::HostFacts;
 use crate::evidence::secret_values;
 use crate::topology::MemberSpec;
 
-/// The differences of one member.
+/// The differences between one member's settings in the topology file, on its host, and in its process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Drift {
     /// How each setting differs between the topology file and the host. A restart with the file's settings resolves that.
@@ -30,12 +30,14 @@ pub(crate) enum SettingDrift {
 }
 
 impl Drift {
-    /// `closed` has the listeners that the file has dropped.
+    /// Compares an entry with the stored and running settings on its host. `closed` has the listeners that the file has
+    /// dropped.
     pub(crate) fn between(entry: &MemberSpec, closed: &Urls, facts: &HostFacts) -> Self {
         let (mut wanted, mut from_file) = (variables(entry), BTreeMap::new());
         secret_values::withhold(&mut wanted);
         let stored = facts.stored.as_ref().map(Stored::values);
         let is_stale = stored.is_some() && facts.process.is_some() && facts.running().is_none();
+
         for (key, value) in &wanted {
             if let Some(how) = where_it_differs(key, facts, |has| !key.is_same(has, Some(value))) {
                 from_file.insert(key.clone(), and_the_file(&how, value));
@@ -43,6 +45,7 @@ impl Drift {
                 from_file.insert(key.clone(), SettingDrift::Unverified);
             }
         }
+
         for (key, listeners) in listeners_of(entry) {
             let is_own = entry.own_listeners().any(|(own, _)| own == key.as_str());
             let serves = |present: &Urls| {
@@ -60,9 +63,11 @@ impl Drift {
                         closed.contains(url) || (is_own && has_other_scheme(url, listeners))
                     })
             };
+
             let how = where_it_differs(&key, facts, differs);
             from_file.extend(how.map(|how| (key, and_the_file(&how, &listeners.to_string()))));
         }
+
         let edits =
             stored.as_ref().zip(facts.running()).map(|(stored, running)| edits(stored, running));
         let mut pending = Vec::new();
@@ -76,10 +81,11 @@ impl Drift {
                     .push(format!("{key}: it runs with {now}, and its next start will use {next}"));
             }
         }
+
         Self { from_file, pending }
     }
 
-    /// One line for each difference from the file.
+    /// Returns one line for each difference from the file.
     pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
         let mut lines = Vec::new();
         for (key, drift) in &self.from_file {
@@ -97,7 +103,7 @@ impl Drift {
         lines.into_iter()
     }
 
-    /// The message of a finding about these differences.
+    /// Returns the message of a finding about these differences.
     pub(crate) fn headline(&self, member: &Name) -> String {
         let is_certain = self.from_file.values().any(|drift| *drift != SettingDrift::Unverified);
         let verb = if is_certain { "differ" } else { "may differ" };
@@ -105,7 +111,8 @@ impl Drift {
     }
 }
 
-/// The value of the process if it `differs`, or else the stored one.
+/// Describes the value for which `differs` holds: the running one, or else the stored one. Returns `None` if neither
+/// differs.
 fn where_it_differs(
     key: &Key,
     facts: &HostFacts,
@@ -118,6 +125,7 @@ fn where_it_differs(
     Some(format!("{words} {}", shown(has)))
 }
 
+/// Completes the description of a difference with the file's value.
 fn and_the_file(how: &str, value: &str) -> SettingDrift {
     SettingDrift::Differs(format!("{how}, and the file says {}", shown(Some(value))))
 }
@@ -126,7 +134,7 @@ fn listed(urls: Option<&str>) -> Urls {
     urls.iter().flat_map(|urls| urls.split(',')).map(Url::observed).collect()
 }
 
-/// What an entry says about a setting that has a field of its own.
+/// Returns the entry's value for a setting that has a dedicated field, such as `host.dataDir`.
 fn own_field(entry: &MemberSpec, key: &Key) -> Option<String> {
     let fields = [
         (Key::NAME, Some(entry.name.to_string())),
@@ -137,7 +145,7 @@ fn own_field(entry: &MemberSpec, key: &Key) -> Option<String> {
     fields.into_iter().find(|(own, _)| own == key)?.1
 }
 
-/// `host.env` of an entry, with its name and address filled in.
+/// Returns an entry's `host.env`, with `${name}` and `${address}` expanded.
 pub(crate) fn variables(entry: &MemberSpec) -> Values {
     let variables = entry.host.env.iter().map(|(name, value)| {
         let mut value = value.replace("${name}", &entry.name);
@@ -151,7 +159,7 @@ pub(crate) fn variables(entry: &MemberSpec) -> Values {
     variables.collect()
 }
 
-/// The listen URLs of an entry, whether they are its own or the defaults.
+/// Returns the listen URLs of an entry, whether they are its own or the defaults.
 pub(crate) fn listeners_of(entry: &MemberSpec) -> [(Key, &Urls); 2] {
     [
         (Key::LISTEN_PEER_URLS, &entry.host.listen_peer_urls),
@@ -159,11 +167,13 @@ pub(crate) fn listeners_of(entry: &MemberSpec) -> [(Key, &Urls); 2] {
     ]
 }
 
-/// etcd listens only on IP addresses, and `host.address` is often a name that only ssh knows.
+/// Expands `${address}` in listen URLs to an IP address of the member, or `localhost`. etcd listens only on IP
+/// addresses, and `host.address` is often a name that only ssh knows.
 fn with_listen_address(urls: &str, entry: &MemberSpec) -> String {
     let advertised = entry.peer_urls.iter().chain(&entry.client_urls).map(Url::host);
     let mut hosts = [entry.address()].into_iter().chain(advertised);
     let usable = hosts.find(|host| *host == "localhost" || host.parse::<IpAddr>().is_ok());
+
     let Some(host) = usable else { return urls.to_owned() };
     let host = if host.contains(':') { format!("//[{host}]:") } else { format!("//{host}:") };
     urls.replace("//${address}:", &host).replace("//[${address}]:", &host)
@@ -189,6 +199,7 @@ struct Edit<'a> {
     next: Option<&'a str>,
 }
 
+/// Returns the etcd settings whose stored value differs from the running one.
 fn edits<'a>(stored: &'a Values, running: &'a Values) -> impl Iterator<Item = Edit<'a>> {
     let only_running = running.keys().filter(|key| !stored.contains_key(*key));
     stored.keys().chain(only_running).filter(|key| key.flag().is_some()).filter_map(move |key| {

@@ -99,17 +99,17 @@ pub(crate) struct HostFacts {
     pub readiness: Readiness,
 }
 
-/// The programs that a host lacks, each with the option that is missing, by the work that needs them.
+/// The programs or program options that a host lacks, grouped by the work that needs them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct LackingTools {
     pub steps: Vec<String>,
     pub moves: Vec<String>,
-    /// Without these, only a check is skipped.
+    /// The missing programs that only cause a check to be skipped.
     pub checks: Vec<String>,
 }
 
-/// The host itself.
+/// The name and addresses that identify a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct HostIdentity {
@@ -137,11 +137,12 @@ pub(crate) struct RunningEtcd {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Relocation {
     pub differences: Vec<Difference>,
-    /// What a new member finds at the file's location. Data that the old member takes with it does not count.
+    /// The facts of the file's location, as a new member would find it. Data that leaves with the old member does not
+    /// count.
     pub destination: HostFacts,
 }
 
-/// One field of `host`.
+/// A field of `host` whose value in the file differs from the one in use.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "LocationDifference")]
@@ -210,7 +211,8 @@ impl DataDirectory {
         Hint::new("rename the data").run_on_host(renames.collect::<Vec<_>>().join(" && "))
     }
 
-    /// The cluster of the newest folder that a recovery has renamed, from the names and the times of their WALs.
+    /// Returns the cluster whose data a recovery renamed last. `folders` has the WAL time and the name of each
+    /// directory.
     pub(crate) fn newest_renamed<'n, T: Ord>(
         folders: impl Iterator<Item = (T, &'n str)>,
     ) -> Option<ClusterId> {
@@ -221,7 +223,7 @@ impl DataDirectory {
     }
 }
 
-/// It is stored as a pair, which the released `Log` has too.
+/// The index and checksum of the first request in a WAL. It is serialized as a pair, as in the released `Log`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "(u64, u32)", into = "(u64, u32)")]
 pub(crate) struct FirstEntry {
@@ -241,16 +243,19 @@ impl From<FirstEntry> for (u64, u32) {
     }
 }
 
-/// What a few pages of a member's database show. They are read only if some data does not serve.
+/// A summary of a member's database, from a few of its pages. It is read only if some host has data that is not being
+/// served.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct History {
-    /// Absent if the database changed while it was read. A database without writes has revision 1.
+    /// The current revision. Absent if the database changed while it was read. A database without writes has revision
+    /// 1.
     pub revision: Option<u64>,
     /// The number of keys. Only a small database of an unconfigured etcd is counted.
     #[serde(skip_serializing_if = "is_default")]
     pub keys: Option<u64>,
-    /// Grows with each change of a user or a role, which has no revision of its own. It begins at 1.
+    /// The revision of the authentication data. It begins at 1, and grows with each change of a user or role, which
+    /// leaves `revision` as it is.
     #[serde(skip_serializing_if = "is_default")]
     pub auth_revision: Option<u64>,
     #[serde(skip_serializing_if = "is_default")]
@@ -258,7 +263,8 @@ pub(crate) struct History {
     pub members: Vec<ListedMember>,
     #[serde(skip_serializing_if = "is_default")]
     pub removed: BTreeSet<MemberId>,
-    /// Whether the database on another host has the last write of this one. After a compaction, that is unknown.
+    /// For each compared host, whether its database has the last write of this one. After a compaction, that is
+    /// unknown.
     #[serde(skip_serializing_if = "is_default")]
     pub last_write_on: BTreeMap<String, bool>,
 }
@@ -279,7 +285,7 @@ pub(crate) struct History {
 )]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum DataState {
-    /// Nothing.
+    /// The directory has no data.
     #[default]
     #[strum(to_string = "no data")]
     Empty,
@@ -289,7 +295,7 @@ pub(crate) enum DataState {
     /// A log that has no entry yet.
     #[strum(to_string = "an empty log")]
     EmptyLog,
-    /// A first start has failed, or the log is elsewhere.
+    /// Data without a log: a first start failed, or the log is elsewhere.
     #[strum(to_string = "data without a log")]
     WithoutLog,
     /// The database is lost.
@@ -300,7 +306,7 @@ pub(crate) enum DataState {
     Unreadable,
 }
 
-/// The ids at the beginning of a log.
+/// The member and cluster that a WAL belongs to, according to its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Owner {
     pub member: MemberId,
@@ -308,7 +314,7 @@ pub(crate) struct Owner {
 }
 
 impl Owner {
-    /// The cluster that most members belong to, and of equals the first, with the number of those members. Hosts with a
+    /// Returns the cluster that most members belong to, and their number. The first cluster wins a tie. Hosts with a
     /// package's default data all have the same ids, and count once.
     pub(crate) fn commonest_cluster(all: &[Self]) -> Option<(ClusterId, usize)> {
         let members = |cluster| {
@@ -318,7 +324,7 @@ impl Owner {
         all.iter().rev().map(|owner| members(owner.cluster)).max_by_key(|(_, count)| *count)
     }
 
-    /// The ending of the name that this member's data gets once it is removed. It is no cluster id, so a recovery never
+    /// Returns the suffix with which a removed member's data is renamed. It is not a cluster id, so a recovery never
     /// restores from that data.
     pub(crate) fn removed_suffix(self) -> String {
         format!("removed-{}", self.member)
@@ -326,16 +332,18 @@ impl Owner {
 }
 
 impl HostFacts {
-    /// The facts of this site after a step has run at `target`, which may be this site or any other.
+    /// Predicts the facts of this site after a step has run at `target`, which may be this site or any other.
     pub(crate) fn after(&self, op: Op<'_>, target: &Self) -> Self {
         let mut after = self.clone();
         if self.machine != target.machine {
             return after;
         }
+
         let is_same_data = self.data.real_path == target.data.real_path;
         if matches!(op, Op::Wipe { .. }) && !target.keeps_old_data() {
             after.gain_room_of(target);
         }
+
         match op {
             Op::PutAside { cluster, .. }
                 if self.data.owner.is_some_and(|owner| owner.cluster != cluster) => {}
@@ -355,10 +363,11 @@ impl HostFacts {
             }
             _ => {}
         }
+
         after
     }
 
-    /// Adds the room that the data and the WAL of `wiped` have taken to each path on the same file system.
+    /// Adds the space that wiping the data and WAL of `wiped` frees to each path on the same file system.
     fn gain_room_of(&mut self, wiped: &Self) {
         let Readiness { used_kib, wal_kib, ref file_systems, .. } = wiped.readiness;
         let wal = wiped.data.wal_dir.iter().map(|wal| (wal, wal_kib));
@@ -372,20 +381,24 @@ impl HostFacts {
                     has_data |= *own == self.data.path;
                 }
             }
+
             if has_data {
                 self.readiness.free_kib = self.readiness.free_kib.map(|free| free + freed);
             }
         }
     }
 
+    /// Updates these facts for a stop of the member at `target`, which is on the same host.
     fn stop(&mut self, target: &Self, is_same_data: bool) {
         self.readiness.listeners.retain(|listener| !target.is_own(listener));
         if is_same_data {
             self.process = None;
         }
+
         if let Some(unit) = target.unit_to_stop().filter(|_| target.relocation.is_some()) {
             self.other_starters.retain(|other| *other != Starter::Unit(unit.to_owned()));
         }
+
         if self.supervisor.name() == target.supervisor.name() && !target.supervisor_runs_other_data
         {
             self.supervisor_runs_other_data = false;
@@ -416,7 +429,7 @@ impl HostFacts {
         self.relocation.as_ref().is_some_and(|relocation| relocation.moves_data())
     }
 
-    /// The unit that is disabled when this member stops.
+    /// Returns the unit that is disabled when this member stops.
     pub(crate) fn unit_to_stop(&self) -> Option<&str> {
         let Supervisor::Unit(unit) = &self.supervisor else { return None };
         unit.owns_data.then_some(&unit.name)
@@ -438,7 +451,8 @@ impl HostFacts {
             || container.is_some_and(|container| container.published_ports.contains(&listener.port))
     }
 
-    /// Warns of what a restore would lack, before there is an outage. Up to 3.5, etcdctl restores too.
+    /// Warns before an outage that the host lacks the `etcdutl` that a restore needs. Up to 3.5, etcdctl can restore
+    /// too.
     pub(crate) fn lacks_etcdutl(&self, host: &str) -> Option<Finding> {
         let is_needed = self.readiness.version >= Some(Version::new(3, 6, 0));
         (is_needed && self.readiness.lacks_etcdutl).then(|| {
@@ -458,18 +472,18 @@ impl HostFacts {
         })
     }
 
-    /// The stored settings, or else those of the process.
+    /// Returns the stored settings, or else those of the process.
     pub(crate) fn settings(&self) -> Option<Values> {
         self.stored.as_ref().map(Stored::values).or_else(|| self.running().cloned())
     }
 
-    /// The stored settings with their originals. Returns `None` if they cannot be read.
+    /// Returns the stored settings with their originals. Returns `None` if they cannot be read.
     pub(crate) fn host_settings(&self) -> Option<HostSettings> {
         let current = self.stored.as_ref()?.values();
         Some(HostSettings { current, originals: self.originals.clone() })
     }
 
-    /// The settings of the process, if they are known.
+    /// Returns the settings of the process, if they are known.
     pub(crate) fn running(&self) -> Option<&Values> {
         self.process.as_ref()?.settings.as_ref()
     }

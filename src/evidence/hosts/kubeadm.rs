@@ -1,4 +1,4 @@
-//! Recognizes the hosts of kubeadm, and words the helps for them: there, etcd has no unit, and kubeadm has the CA.
+//! Recognizes kubeadm hosts and adapts hints to them: there, etcd has no unit, and kubeadm has the CA.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -13,7 +13,7 @@ const API_CLIENT: &str = "apiserver-etcd-client";
 const HEALTH_CLIENT: &str = "etcd-healthcheck-client";
 
 impl HostFacts {
-    /// The folder of the certificates, if etcd is a static pod that has them where kubeadm puts them.
+    /// Returns the folder of the certificates, if etcd is a static pod that has them where kubeadm puts them.
     pub(crate) fn kubeadm_folder(&self) -> Option<String> {
         self.manifest()?;
         let path = self.supervisor.host_path(self.settings()?.get("ETCD_CERT_FILE")?)?;
@@ -22,7 +22,7 @@ impl HostFacts {
         ["/etc/kubernetes/pki", "/etc/kubernetes/ssl"].contains(&folder).then(|| folder.to_owned())
     }
 
-    /// The files that etcd's CA has signed, by their names in `kubeadm certs renew`.
+    /// Returns the files that etcd's CA has signed, by their names in `kubeadm certs renew`.
     pub(crate) fn kubeadm_certificates(&self) -> BTreeMap<&'static str, String> {
         let Some(folder) = self.kubeadm_folder() else { return BTreeMap::new() };
         let all = [
@@ -40,11 +40,13 @@ impl HostFacts {
 }
 
 impl Sites {
-    /// Most findings are made without the hosts, so their helps assume a unit and an unknown CA.
+    /// Rewrites the hints of findings for static pods and kubeadm. Most findings are made without host facts, so their
+    /// hints assume a unit and an unknown CA.
     pub(crate) fn adapt_help<'f>(&self, findings: impl IntoIterator<Item = &'f mut Finding>) {
         let Some(manifest) = self.0.iter().find_map(|it| it.facts().ok()?.manifest()) else {
             return;
         };
+
         let (mut hosts, mut due) = (BTreeSet::new(), BTreeSet::new());
         for (site, facts) in self.0.iter().filter_map(|site| Some((site, site.facts().ok()?))) {
             for (name, path) in facts.kubeadm_certificates() {
@@ -54,6 +56,7 @@ impl Sites {
                 }
             }
         }
+
         let is_renewal = |help: &Text| match Remedy::stored_as(help) {
             Some(Remedy::RenewInPlace | Remedy::RenewOnHost | Remedy::RenewOnMember) => {
                 !due.is_empty()
@@ -61,12 +64,13 @@ impl Sites {
             Some(Remedy::RenewOwn) => due.contains(HEALTH_CLIENT),
             _ => false,
         };
+
         let mut steps = renewal(&Vec::from_iter(hosts).join("`, `"), &due, manifest);
         for finding in findings {
             for help in take(&mut finding.help) {
                 if is_renewal(&help) {
                     finding.help.extend_from_slice(&steps);
-                    // One renewal mends all findings, so only the first says what follows it.
+                    // One renewal fixes all findings, so only the first one lists the follow-up steps.
                     steps.truncate(1);
                 } else {
                     finding.help.push(for_static_pod(&help, manifest));
@@ -76,8 +80,10 @@ impl Sites {
     }
 }
 
-/// `kubeadm certs renew` takes one name. If the API server's certificate ends together with etcd's, then so do the others
-/// that kubeadm has issued on that day, and `kubectl` needs those too.
+/// Returns the hints for renewing the `due` certificates.
+///
+/// `kubeadm certs renew` takes one name. If the API server's certificate expires together with etcd's, then so do the
+/// others that kubeadm issued on that day, and `kubectl` needs those too.
 fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
     let is_all = due.contains(API_CLIENT) && due.len() > 1;
     let names = if is_all { vec!["all"] } else { due.iter().copied().collect() };
@@ -85,6 +91,7 @@ fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
         [name] => format!("sudo kubeadm certs renew {name}"),
         _ => format!("for name in {}; do sudo kubeadm certs renew $name; done", names.join(" ")),
     };
+
     let mut steps =
         vec![format!("renew on `{hosts}`, for which etcd needs no restart: `{command}`")];
     if due.contains(API_CLIENT) {
@@ -101,9 +108,11 @@ fn renewal(hosts: &str, due: &BTreeSet<&str>, manifest: &str) -> Vec<Text> {
             "then check the other certificates: `sudo kubeadm certs check-expiration`".to_owned()
         });
     }
+
     steps.into_iter().map(Text::from).collect()
 }
 
+/// Points a hint to inspect etcd at its static pod. Other hints are unchanged.
 fn for_static_pod(help: &Text, manifest: &str) -> Text {
     let mut hint = help.hint();
     if let Step::Inspect { manifest: pod, .. } = &mut hint.step {

@@ -7,29 +7,30 @@ use crate::base::text::Text;
 use crate::evidence::etcd_log::{Callers, EtcdLog};
 use crate::evidence::hosts::{Owner, Site};
 
-/// A member's host as it is now.
+/// The current state of a member's host, with the outcome of its last start.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HostReport {
     #[serde(flatten)]
     pub(crate) site: Site,
-    /// Absent if the host was not seen.
+    /// The member's last start, or `None` if the host was not read.
     pub(crate) last_start: Option<LastStart>,
 }
 
-/// How the last start has gone, and what it has found on the disk.
+/// The outcome of a member's last start, and the state of its data.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct LastStart {
     pub state: RunState,
-    /// For how long it has been in that state.
+    /// How long the process has been in `state`.
     pub seconds: Option<u64>,
     /// How long ago etcd last wrote to its database. systemd forgets the times of a disabled unit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_seconds: Option<u64>,
     /// Whether the supervisor will start etcd again by itself.
     pub is_retried: bool,
-    /// Of a member that serves, only what it says of others, and only if one of them does not serve.
+    /// The errors in etcd's log. For a member that serves, it has only complaints about others, and only if one of them
+    /// does not serve.
     pub log: EtcdLog,
     /// The fatal error of the process before this one, if the supervisor has restarted etcd after a crash.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -40,7 +41,7 @@ pub(crate) struct LastStart {
     pub is_database_damaged: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_files: Option<OpenFiles>,
-    /// The data in the usual places, if the member's own directory has none.
+    /// The paths and owners of etcd data in the usual locations, if the member's own directory has none.
     pub other_data: Vec<(String, Owner)>,
     pub unused_data: Vec<UnusedData>,
     /// The unit's `TimeoutStartSec`, if systemd has killed etcd for it, and no start has met it since.
@@ -55,25 +56,26 @@ pub(crate) struct UnusedData {
     pub path: String,
     pub revision: u64,
     pub idle_seconds: Option<u64>,
-    /// If not, it may be an old copy whose last write was compacted since.
+    /// Whether this data is known to have diverged. If not, it may be an old copy whose last write has since been
+    /// compacted.
     pub has_other_history: bool,
 }
 
-/// How many files and connections a process has open, and may have.
+/// The number of files and connections that a process has open, and its limit.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct OpenFiles {
     pub open: u64,
     pub limit: u64,
 }
 
-/// What has become of the process.
+/// The state of a member's process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum RunState {
     Running,
-    /// By a signal such as SIGSTOP.
+    /// Suspended by a signal such as SIGSTOP.
     Suspended,
-    /// By its supervisor.
+    /// Paused by its supervisor.
     Paused,
     #[default]
     Stopped,
@@ -82,7 +84,7 @@ pub(crate) enum RunState {
         signal: u8,
     },
     Failed,
-    /// It has ended without a word, and nothing has recorded how.
+    /// The process ended without a log message, and nothing recorded how.
     Vanished,
 }
 

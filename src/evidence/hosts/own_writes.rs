@@ -12,6 +12,7 @@ use crate::evidence::hosts::{DataDirectory, DataState, History, HostFacts, Owner
 use crate::topology::Topology;
 
 impl Site {
+    /// Returns the data directory, if it has a WAL whose owner is known.
     pub(crate) fn data(&self) -> Option<&DataDirectory> {
         Some(&self.facts().ok()?.data).filter(|data| data.owner.is_some())
     }
@@ -24,7 +25,8 @@ impl Site {
         self.data()?.owner
     }
 
-    /// Whether the file has this host where the data lists its own member.
+    /// Whether this site's entry shares a peer host with the member that owns the data, as its database lists that
+    /// member.
     pub(crate) fn is_home_of_its_data(&self, topology: &Topology) -> bool {
         let entry = self.entry.as_ref().and_then(|name| topology.member(name));
         self.history().iter().flat_map(|history| &history.members).any(|listed| {
@@ -33,14 +35,14 @@ impl Site {
         })
     }
 
-    /// A host may be reached under two names.
+    /// Whether both sites are the same data directory on the same machine. A host may be reached under two names.
     pub(crate) fn is_same_place_as(&self, other: &Self) -> bool {
         self.facts().ok().zip(other.facts().ok()).is_some_and(|(own, other)| {
             own.machine == other.machine && own.data.real_path == other.data.real_path
         })
     }
 
-    /// Whether its data may be worth comparing: it is not that of a member that serves here.
+    /// Whether this site has data that no member is serving here. Such data may be worth comparing.
     pub(crate) fn has_idle_data(&self, live: &Observation) -> bool {
         let member = self.member_id.and_then(|id| live.member(id));
         let serving = member.filter(|it| matches!(it.health, Health::Healthy | Health::Behind));
@@ -49,7 +51,8 @@ impl Site {
         })
     }
 
-    /// Whether the members with these data would not work together.
+    /// Whether the data of two sites cannot work together: the clusters differ, one has removed the other, or only one
+    /// is `listed`.
     pub(crate) fn is_apart_from(&self, other: &Self, listed: &[LiveMember]) -> bool {
         let is_listed = |site: &Self| {
             Some(site.data()?.owner?.member).map(|id| listed.iter().any(|it| it.id == id))
@@ -60,7 +63,8 @@ impl Site {
             || is_listed(self).zip(is_listed(other)).is_some_and(|(own, other)| own != other)
     }
 
-    /// Two clusters have one id if both were begun with the same settings. Their first writes still differ.
+    /// Whether the data of two sites belongs to different clusters. Clusters that were bootstrapped with the same
+    /// settings share an id, but their first writes differ.
     pub(crate) fn is_of_other_cluster_than(&self, other: &Self) -> bool {
         self.data().zip(other.data()).is_some_and(|(own, other)| {
             own.owner.map(|it| it.cluster) != other.owner.map(|it| it.cluster)
@@ -68,6 +72,7 @@ impl Site {
         })
     }
 
+    /// Whether this site's database lists the member at `other` as removed.
     pub(crate) fn has_removed(&self, other: &Self) -> bool {
         let owner = other.owner();
         let owner = owner.filter(|_| !self.is_of_other_cluster_than(other));
@@ -78,7 +83,8 @@ impl Site {
         self.history().is_some_and(History::has_no_write)
     }
 
-    /// Whether no other host is known to have its last write, although they were compared or it has run alone.
+    /// Whether no other host is known to have this data's last write, although they were compared or
+    /// `force-new-cluster` is set.
     pub(crate) fn may_be_ahead_of_all(&self) -> bool {
         let is_forced = self.facts().is_ok_and(HostFacts::is_forced);
         self.history().is_some_and(|History { last_write_on, .. }| {
@@ -86,7 +92,7 @@ impl Site {
         }) && !self.has_no_write()
     }
 
-    /// Whether it has changes of users or roles that the other has not come to.
+    /// Whether this data has newer changes of users or roles than the data at `other`.
     fn has_later_users_than(&self, other: &Self) -> bool {
         let state = |site: &Self| {
             site.history().and_then(|it| Some((it.auth_revision?, it.has_authentication)))
@@ -105,19 +111,24 @@ impl Site {
         if self.has_no_write() || !staying.iter().any(|other| self.is_apart_from(other, listed)) {
             return false;
         }
+
         if staying.iter().all(|other| self.has_later_users_than(other)) {
             return true;
         }
+
         let compared = staying.iter().filter_map(|it| self.history()?.last_write_on.get(&it.host));
         if let Some(is_there) = compared.max() {
             return !is_there;
         }
+
         let is_forced = |site: &&Self| site.facts().is_ok_and(HostFacts::is_forced);
         staying.iter().any(|it| self.is_of_other_cluster_than(it) || self.has_removed(it))
             || all.iter().any(is_forced)
             || self.was_in_a_quorum_with(all, listed)
     }
 
+    /// Whether this member and the sites that agree with it form a quorum of its own member list.
+    ///
     /// Members leave one at a time, and each removal needs a quorum. So members that were all removed, and still make a
     /// quorum by their own lists, were forced out.
     fn was_in_a_quorum_with(&self, all: &[&Self], listed: &[LiveMember]) -> bool {
@@ -126,6 +137,7 @@ impl Site {
             let has_it = |site: &&&Self| site.owner().is_some_and(|it| it.member == voter.id);
             all.iter().filter(has_it).any(|site| !self.is_apart_from(site, listed))
         };
+
         let voters: Vec<_> = own.members.iter().filter(|it| it.role == Role::Voter).collect();
         let healthy = voters.iter().filter(is_there).count();
         healthy > 0 && Standing { voters: voters.len(), healthy }.has_quorum()
@@ -133,7 +145,7 @@ impl Site {
 }
 
 impl DataDirectory {
-    /// Whether it has only what a first start writes, before any leader is elected.
+    /// Whether the directory has only what a first start writes, before any leader is elected.
     pub(crate) fn is_blank(&self) -> bool {
         self.state == DataState::Whole
             && self.first_entry.is_none()

@@ -15,7 +15,7 @@ use crate::evidence::hosts::disks::FileSystem;
 use crate::evidence::hosts::selinux::Selinux;
 use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
 
-/// What was found for the settings that etcd will start with. An absent value is unknown.
+/// The results of checking a host against the settings that etcd will start with. An absent value is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Readiness {
@@ -24,13 +24,13 @@ pub(crate) struct Readiness {
     pub time: Option<i64>,
     /// The version of the etcd binary that starts next.
     pub version: Option<Version>,
-    /// The image of Docker or podman that was asked for that version.
+    /// The Docker or podman image that `version` was read from.
     #[serde(skip_serializing_if = "is_default")]
     pub tried_image: Option<String>,
-    /// The error with which that binary rejects its flags.
+    /// The error with which the etcd binary rejects its flags.
     #[serde(skip_serializing_if = "is_default")]
     pub rejection: Option<String>,
-    /// The settings that this binary does not accept together.
+    /// The settings that the etcd binary does not accept together.
     #[serde(skip_serializing_if = "is_default")]
     pub rejected_settings: Option<RejectedSettings>,
     /// The images of etcd that the container runtime has.
@@ -49,7 +49,7 @@ pub(crate) struct Readiness {
     /// Whether the unit's user or one of its groups does not exist.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_account: bool,
-    /// Whether systemd makes up the unit's user at each start.
+    /// Whether systemd allocates a dynamic user for the unit at each start.
     #[serde(skip_serializing_if = "is_default")]
     pub has_made_up_user: bool,
     /// The real paths of the WAL directory and of the folders of the unit's sandbox, where a link makes them differ.
@@ -73,7 +73,7 @@ pub(crate) struct Readiness {
     /// A file of the data that does not belong to the unit's user.
     #[serde(skip_serializing_if = "is_default")]
     pub foreign_file: Option<String>,
-    /// One whose mode keeps that user from reading or writing it.
+    /// A data file whose mode keeps the unit's user from reading or writing it.
     #[serde(skip_serializing_if = "is_default")]
     pub closed_file: Option<String>,
     /// A parent folder of the data or the WAL that the unit's user cannot access.
@@ -99,14 +99,15 @@ pub(crate) struct Readiness {
 /// Settings with which etcd's own validation has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct RejectedSettings {
-    /// What etcd was asked about. The answer says nothing about a start with other settings.
+    /// The settings that etcd validated. The result does not apply to a start with different settings.
     pub tried: Values,
     /// etcd's error.
     pub reason: Text,
 }
 
 impl RejectedSettings {
-    /// The settings that etcd can validate without an effect. `None`: there are none, or the answer could be wrong.
+    /// Selects the settings that etcd can validate without side effects. Returns `None` if there are none, or if the
+    /// result could be wrong.
     pub(crate) fn to_try(values: &Values) -> Option<Values> {
         // The validation opens the log, and a log level can hide its result. The other words are those of paths,
         // secrets and the member's identity. No rule of etcd ties a setting that is left out to one that is tried.
@@ -125,6 +126,7 @@ impl RejectedSettings {
             let is_read = key.is_known() || key.as_str() == "ETCD_UNSUPPORTED_ARCH";
             is_read && !is_left_out && !value.is_empty()
         });
+
         let is_plain = tried.iter().all(|(key, value)| {
             !(value.contains('$')
                 || [WITHHELD, OTHER].contains(&value.as_str())
@@ -200,14 +202,14 @@ pub(crate) enum Reach {
 }
 
 impl Reach {
-    /// Whether the host name has no address. These are the words of glibc and musl.
+    /// Whether the host name could not be resolved, according to the error messages of glibc and musl.
     pub(crate) fn is_unresolved(&self) -> bool {
         let endings = ["not known", "name resolution", "with hostname", "does not resolve"];
         matches!(self, Self::Failed(words) if endings.iter().any(|end| words.ends_with(end)))
     }
 }
 
-/// The version in an image's tag: `3.5.21-0`, or `v3.5.21`.
+/// Returns the version in an image's tag: `3.5.21-0`, or `v3.5.21`.
 pub(crate) fn image_version(image: &str) -> Option<Version> {
     let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
     tag.trim_start_matches('v').parse().ok()

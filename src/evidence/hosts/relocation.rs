@@ -11,13 +11,15 @@ impl Relocation {
         self.differences.iter().any(|difference| difference.field != LocationField::Unit)
     }
 
-    /// Names both locations, and offers both ways to make them equal.
+    /// Builds the refusal for a member that does not run where the file says, with hints to move it or to correct the
+    /// file.
     pub(crate) fn refusal(&self, member: &str, cluster: &Observation) -> Finding {
         let all = || self.differences.iter();
         let lines = all().map(|Difference { field, in_use, in_file }| {
             format!("`host.{field}`: it uses `{in_use}`, and the file says `{in_file}`")
         });
         let kept: Vec<_> = all().map(|it| format!("`{}: {}`", it.field, it.in_use)).collect();
+
         let finding =
             Finding::refusal("E0523", format!("{member} does not run where the file says"));
         let finding = if cluster.standing().voters == 1 {
@@ -28,12 +30,14 @@ impl Relocation {
             finding
                 .help(Hint::when("to move it there").say("replace it").run(Flag::replace(member)))
         };
+
         finding
             .details(lines)
             .help(format!("to keep it where it is, write {} into its `host`", kept.join(" and ")))
     }
 
-    /// Data at the new location may be the real data, which somebody has copied or mounted there.
+    /// Refuses the move if the new location already has data. That may be the real data, which somebody copied or
+    /// mounted there.
     pub(crate) fn occupied(&self, host: &str, member: &str) -> Option<Finding> {
         let found = &self.destination.data;
         let moved = self.differences.iter().filter(|it| it.field != LocationField::Unit);

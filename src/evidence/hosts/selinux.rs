@@ -3,13 +3,13 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The answers of the SELinux policy. It is empty on a host that enforces none.
+/// The result of checking a start against the SELinux policy. It is empty on a host that enforces none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Selinux {
-    /// What the start needs, and would be denied.
+    /// The accesses that the start needs and SELinux would deny.
     pub denials: Vec<Denial>,
-    /// Whether a question was left without an answer.
+    /// Whether some access could not be checked.
     pub is_incomplete: bool,
 }
 
@@ -20,11 +20,11 @@ pub(crate) struct Denial {
     pub access: FileAccess,
     /// The file or folder, which may not exist yet.
     pub path: String,
-    /// The type that it has, or would get.
+    /// The SELinux type that the path has, or would get.
     pub label: String,
-    /// The type of the process.
+    /// The SELinux type of the process.
     pub domain: String,
-    /// The path or its nearest existing folder, if the policy has another label for that.
+    /// The path or its nearest existing parent, if its label differs from the one in the policy.
     pub mislabelled: Option<String>,
 }
 

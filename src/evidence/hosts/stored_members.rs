@@ -9,34 +9,36 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::config::{Key, Values};
 use crate::evidence::hosts::{Owner, Sites};
 
-/// What one host knows about the members.
+/// The member lists in one host's database and settings.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredMembers {
     pub host: String,
     pub settings: Values,
     pub owner: Option<Owner>,
-    /// The last log entry in its database.
+    /// The index of the last log entry applied to the host's database.
     pub index: u64,
     pub in_database: Vec<LiveMember>,
     pub removed: BTreeSet<MemberId>,
 }
 
-/// What all hosts that were read know together.
+/// The stored member lists of all hosts that were read.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredCluster(pub Vec<StoredMembers>);
 
 impl StoredMembers {
-    /// The member of this host.
+    /// Identifies the member that runs on this host, from its settings and its database.
     pub(crate) fn own(&self) -> Option<LiveMember> {
         let name = self.settings.get(&Key::NAME).map(|name| name.as_str().into());
         let in_database =
             self.in_database.iter().find(|own| Some(own.id) == self.owner.map(|it| it.member));
         let by_name = self.in_settings().into_iter().find(|own| own.name == name);
         let own = by_name.or(in_database.cloned())?;
+
         let advertised = advertised_client_urls(&self.settings);
         // The data may be a copy of a peer's.
         let at_url =
             in_database.and(self.in_database.iter().find(|it| it.peer_urls == own.peer_urls));
+
         Some(LiveMember {
             id: at_url.map(|it| it.id).or(self.owner.map(|it| it.member)).unwrap_or(own.id),
             name: name.or(own.name),
@@ -45,7 +47,7 @@ impl StoredMembers {
         })
     }
 
-    /// The members of its first start, with the ids that a bootstrap gives them.
+    /// Returns the members in `ETCD_INITIAL_CLUSTER`, with the ids that a bootstrap gives them.
     pub(crate) fn in_settings(&self) -> Vec<LiveMember> {
         let get = |name: &str| self.settings.get(name).map_or("", String::as_str);
         let mut members = Vec::<LiveMember>::new();
@@ -64,8 +66,10 @@ impl StoredMembers {
 }
 
 impl Sites {
-    /// The members that a sign of a split leads to, besides the `known` ones: those that a database lists apart from
-    /// them, and those that a member with `force-new-cluster` has begun with.
+    /// Finds members besides the `known` ones that may be on the other side of a split.
+    ///
+    /// They come from the databases of split-off sites, and from the initial cluster of a member with
+    /// `force-new-cluster`.
     pub(crate) fn members_beyond(&self, known: &[LiveMember]) -> Vec<LiveMember> {
         let stored = self.0.iter().filter_map(|site| {
             let (facts, history) = (site.facts().ok()?, site.history()?);
@@ -75,6 +79,7 @@ impl Sites {
             let in_database = listed.map(LiveMember::from).collect();
             Some(StoredMembers { settings, in_database, ..StoredMembers::default() })
         });
+
         let mut all = StoredCluster(stored.collect()).candidates();
         // A restore without flags lists its member at localhost.
         all.retain(|it| {
@@ -89,7 +94,7 @@ impl Sites {
     }
 }
 
-/// The valid client URLs in a member's settings.
+/// Returns the valid client URLs in a member's settings.
 pub(crate) fn advertised_client_urls(settings: &Values) -> Urls {
     let all =
         settings.get(&Key::ADVERTISE_CLIENT_URLS).into_iter().flat_map(|urls| urls.split(','));
@@ -97,20 +102,21 @@ pub(crate) fn advertised_client_urls(settings: &Values) -> Urls {
 }
 
 impl StoredCluster {
-    /// Every member that any host names, even in a stale list: any of them may be alive.
+    /// Returns every member that any host names, even in a stale list: any of them may be alive.
     pub(crate) fn candidates(&self) -> Vec<LiveMember> {
         let others = self.0.iter().flat_map(|own| [own.in_database.clone(), own.in_settings()]);
         self.completed(self.in_databases().chain(others.flatten()))
     }
 
-    /// The members that any database of the cluster lists, and none has removed. Without a database, the candidates.
+    /// Builds an observation of the members that some database of the cluster lists and none has removed. Without a
+    /// database, it uses `candidates`.
     pub(crate) fn observation(&self) -> Observation {
         let listed = self.completed(self.in_databases());
         let members = if listed.is_empty() { self.candidates() } else { listed };
         Observation { cluster_id: self.id().unwrap_or_default(), members, ..Observation::default() }
     }
 
-    /// Where that list is from.
+    /// Describes where the member list of `observation` comes from.
     pub(crate) fn source(&self) -> String {
         let (kind, hosts) = match self.databases() {
             databases if databases.is_empty() => ("settings", self.0.iter().collect()),
@@ -135,6 +141,7 @@ impl StoredCluster {
         all
     }
 
+    /// Returns the members that some database lists and none has removed, with duplicates.
     fn in_databases(&self) -> impl Iterator<Item = LiveMember> {
         let databases = self.databases();
         let removed: BTreeSet<_> = databases.iter().flat_map(|own| own.removed.clone()).collect();
@@ -142,12 +149,14 @@ impl StoredCluster {
         all.filter(move |member| !removed.contains(&member.id))
     }
 
-    /// Keeps the first of each member. The databases of some releases lack names and client URLs. Those are taken from
-    /// the settings, and a client URL is otherwise guessed from that of the first host.
+    /// Removes duplicate members, and fills in the names and client URLs that the databases of some releases lack.
+    ///
+    /// They are taken from the settings. Failing that, a client URL is guessed from that of the first host.
     fn completed(&self, all: impl Iterator<Item = LiveMember>) -> Vec<LiveMember> {
         let owns: Vec<_> = self.0.iter().filter_map(StoredMembers::own).collect();
         let named: Vec<_> = self.0.iter().flat_map(StoredMembers::in_settings).collect();
         let usual = owns.iter().flat_map(|own| &own.client_urls).find(|url| !url.is_socket());
+
         let mut members = Vec::<LiveMember>::new();
         for mut member in all {
             let is_same = |other: &&LiveMember| {
@@ -157,6 +166,7 @@ impl StoredCluster {
             if members.iter().any(|other| is_same(&other)) {
                 continue;
             }
+
             let known = owns.iter().chain(&named).find(is_same);
             if member.client_urls.is_empty() {
                 let default = Url::observed("http://127.0.0.1:2379")
@@ -165,6 +175,7 @@ impl StoredCluster {
                 let own = known.map(|known| known.client_urls.clone());
                 member.client_urls = own.filter(|urls| !urls.is_empty()).unwrap_or(guess);
             }
+
             member.name = member.name.or(known.and_then(|known| known.name.clone()));
             members.push(member);
         }

@@ -8,7 +8,7 @@ use crate::base::url::Urls;
 use crate::config::{Credential, Engine, Mount, Sandbox};
 use crate::evidence::hosts::{Container, Standalone};
 
-/// What starts etcd.
+/// The service manager that starts a member's etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Supervisor {
@@ -88,13 +88,13 @@ pub(crate) enum ManifestState {
 }
 
 impl ManifestState {
-    /// The name of a manifest while it is parked, as in `stop/static_pod.sh`.
+    /// Returns the name of a manifest while it is parked, as in `stop/static_pod.sh`.
     pub(crate) fn parked(manifest: &str) -> String {
         let (folder, name) = manifest.rsplit_once('/').unwrap_or(("", manifest));
         format!("{folder}/.{name}.stopped")
     }
 
-    /// The state of a file, and the path at which the kubelet would read it.
+    /// Returns the state of a file, and the path at which the kubelet would read it.
     pub(crate) fn of_file(path: &str) -> (Self, String) {
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
         match name.strip_prefix('.').and_then(|name| name.strip_suffix(".stopped")) {
@@ -104,7 +104,7 @@ impl ManifestState {
     }
 }
 
-/// Something that is certain to start etcd.
+/// A unit, manifest or container that is certain to start etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Starter {
@@ -117,7 +117,8 @@ pub(crate) enum Starter {
 }
 
 impl Supervisor {
-    /// Where a path in etcd's settings is on the host. `None`: it exists only inside a container, or only while its unit runs.
+    /// Translates a path in etcd's settings to the host. Returns `None` if it exists only inside a container, or only
+    /// while the unit runs.
     pub(crate) fn host_path(&self, path: &str) -> Option<String> {
         match self {
             Self::Kubelet(kubelet) => Mount::on_host(&kubelet.mounts, path),
@@ -135,7 +136,7 @@ impl Supervisor {
         }
     }
 
-    /// The container of Docker or podman that etcd runs in.
+    /// Returns the container of Docker or podman that etcd runs in.
     pub(crate) fn container(&self) -> Option<&Container> {
         match self {
             Self::Unit(unit) => unit.container.as_deref(),
@@ -144,7 +145,7 @@ impl Supervisor {
         }
     }
 
-    /// Where it records whether etcd starts at boot.
+    /// Returns the path where the supervisor records whether etcd starts at boot.
     pub(crate) fn boot_record(&self) -> Option<&str> {
         match self {
             Self::Unit(_) => Some("/etc/systemd/system"),
@@ -154,7 +155,7 @@ impl Supervisor {
         }
     }
 
-    /// The folders that it writes to at each start.
+    /// Returns the paths that are written to at each start.
     pub(crate) fn work_folders(&self) -> Vec<&str> {
         let own: &[&str] = match self {
             Self::Unit(_) => &["/run/systemd/system"],
@@ -167,7 +168,7 @@ impl Supervisor {
             .collect()
     }
 
-    /// The volumes of its pod or container. `None`: etcd has the paths of the host.
+    /// Returns the mounts of the pod or container, or `None` if etcd runs directly on the host.
     pub(crate) fn mounts(&self) -> Option<&[Mount]> {
         if let Self::Kubelet(kubelet) = self {
             Some(&kubelet.mounts)
@@ -176,7 +177,7 @@ impl Supervisor {
         }
     }
 
-    /// Whether it runs etcd on the member's data. Only then is it stopped for that member.
+    /// Whether the supervisor runs etcd on the member's data. Only then is it stopped for that member.
     pub(crate) const fn owns_data(&self) -> bool {
         match self {
             Self::Unit(Unit { owns_data, .. })
@@ -186,12 +187,12 @@ impl Supervisor {
         }
     }
 
-    /// The unit, if it runs etcd itself and not in a container.
+    /// Returns the unit, if it runs etcd itself and not in a container.
     pub(crate) const fn plain_unit(&self) -> Option<&Unit> {
         if let Self::Unit(unit @ Unit { container: None, .. }) = self { Some(unit) } else { None }
     }
 
-    /// The credential that a path in etcd's settings names.
+    /// Returns the credential that a path in etcd's settings names.
     pub(crate) fn credential(&self, path: &str) -> Option<Credential> {
         self.sandbox()?.credential(path)
     }
@@ -200,7 +201,7 @@ impl Supervisor {
         Some(&self.plain_unit()?.sandbox)
     }
 
-    /// Who must be able to read the file for a path in etcd's settings.
+    /// Names the user who must be able to read the file at a path in etcd's settings.
     pub(crate) fn reader(&self, path: &str) -> &str {
         match self {
             _ if self.credential(path).is_some() => "root",
@@ -210,7 +211,7 @@ impl Supervisor {
         }
     }
 
-    /// The name of the unit or the container, or the path of the manifest.
+    /// Returns the name of the unit or the container, or the path of the manifest.
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
             Self::Unit(unit) => Some(&unit.name),
@@ -231,7 +232,7 @@ impl Supervisor {
         }
     }
 
-    /// The user that runs etcd.
+    /// Returns the user that runs etcd.
     pub(crate) fn user(&self) -> &str {
         self.plain_unit().map_or("root", |unit| &unit.user)
     }

@@ -11,11 +11,11 @@ const CLIENT_WORDS: [&str; 3] = ["client", "admin", "etcdctl"];
 
 #[derive(Debug, Default)]
 pub(crate) struct TlsFiles {
-    /// The CAs whose clients the member accepts. Without them, it asks for no certificate.
+    /// The file with the CAs whose clients the member accepts. Without one, the member asks for no certificate.
     trusted: Option<String>,
     server: Option<KeyPair>,
     peer: Option<KeyPair>,
-    /// Those files, and the others in their folders.
+    /// The certificate files that were read: those in the settings, and the others in their directories.
     pub found: Vec<CertificateFile>,
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct CertificateFile {
     pub path: String,
     /// Its certificates in PEM format, without anything else that the file has.
     pub text: String,
-    /// The file that has its key, to judge by the names.
+    /// The path of the private key, as guessed from the file names.
     key: Option<String>,
     certificate: Certificate,
     is_authority: bool,
@@ -39,7 +39,7 @@ pub(crate) struct CertificateFile {
 /// What a certificate is meant for, in the order of preference. A peer's key could pose as a member, so it comes last.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Purpose {
-    /// With authentication on, the name `root` has all rights.
+    /// A client certificate for `root`, who has all permissions when authentication is enabled.
     Root,
     Client,
     Server,
@@ -47,7 +47,7 @@ enum Purpose {
 }
 
 impl CertificateFile {
-    /// `None`: the text has no certificate.
+    /// Parses a PEM file. Returns `None` if it has no certificate.
     pub(crate) fn new(path: &str, key: Option<&str>, text: String) -> Option<Self> {
         let first = Pem::iter_from_buffer(text.as_bytes()).next()?.ok()?;
         let is_authority = first.parse_x509().ok()?.is_ca();
@@ -67,7 +67,7 @@ impl CertificateFile {
 }
 
 impl TlsFiles {
-    /// The files in a member's settings. `on_host` translates their paths.
+    /// Collects the TLS files that a member's settings name. `on_host` translates their paths to the host.
     pub(crate) fn named_in(settings: &Values, on_host: impl Fn(&str) -> Option<String>) -> Self {
         let path = |name| on_host(settings.get(&Key::named(name)).filter(|path| !path.is_empty())?);
         let pair =
@@ -80,6 +80,7 @@ impl TlsFiles {
         }
     }
 
+    /// Returns the paths of the CA, server and peer certificates in the settings.
     pub(crate) fn named(&self) -> impl Iterator<Item = &String> {
         self.trusted
             .iter()
@@ -94,14 +95,15 @@ impl TlsFiles {
         self.file(&self.server.as_ref()?.certificate)
     }
 
-    /// The file with the CA of the member's own certificate. `None`: the system's CAs have to do.
+    /// Returns the file with the CA of the server certificate, or `None` if the system's CAs must be used.
     pub(crate) fn authority(&self) -> Option<&CertificateFile> {
         let server = self.server()?;
         let others = self.found.iter().filter(|file| file.is_authority);
         self.trusted_file().into_iter().chain(others).find(|file| file.has_signed(server))
     }
 
-    /// The certificates that the member may accept at the time `now`, the best first, each with the path of its key.
+    /// Returns the certificates that the member may accept at the time `now`, the best first, each with the path of its
+    /// key.
     pub(crate) fn for_clients(&self, now: i64) -> Vec<(&CertificateFile, &str)> {
         let Some(trusted) = self.trusted_file() else { return Vec::new() };
         let usable = self
@@ -110,7 +112,8 @@ impl TlsFiles {
             .filter(|file| file.certificate.is_for_clients && trusted.has_signed(file));
         let mut all: Vec<_> =
             usable.filter_map(|file| Some((file, self.purpose_and_key(file)?))).collect();
-        // One that has expired is the last resort, because its rejection says so.
+
+        // An expired certificate is still tried last, because its rejection explains the problem.
         let is_invalid = |file: &CertificateFile| {
             !(file.certificate.begins..=file.certificate.expires).contains(&now)
         };
@@ -119,19 +122,22 @@ impl TlsFiles {
         all.into_iter().map(|(file, (_, key))| (file, key)).collect()
     }
 
-    /// `None`: its key is unknown, or must stay on the host, as that of a CA or of another service.
+    /// Returns a certificate's purpose and the path of its key. Returns `None` if the key is unknown or must stay on
+    /// the host, like that of a CA or another service.
     fn purpose_and_key<'a>(&'a self, file: &'a CertificateFile) -> Option<(Purpose, &'a str)> {
         for (purpose, pair) in [(Purpose::Server, &self.server), (Purpose::Peer, &self.peer)] {
             if let Some(pair) = pair.as_ref().filter(|pair| pair.certificate == file.path) {
                 return Some((purpose, &pair.key));
             }
         }
+
         let Certificate { subject, issuer, names, .. } = &file.certificate;
         let key =
             file.key.as_deref().filter(|_| !file.is_authority && subject.name != issuer.name)?;
         if subject.common_name() == Some("root") {
             return Some((Purpose::Root, key));
         }
+
         let name = file.path.rsplit('/').next()?;
         (names.is_empty() || CLIENT_WORDS.iter().any(|word| name.contains(word)))
             .then_some((Purpose::Client, key))

@@ -12,12 +12,12 @@ pub(crate) struct Unpublished<'a> {
     pub member: &'a LiveMember,
     /// All members, which may include this one.
     pub listed: &'a [LiveMember],
-    /// Those of its host. They may be a package's defaults, or a copy of a peer's.
+    /// The settings on the member's host. They may be a package's defaults, or a copy of a peer's.
     pub settings: &'a Values,
 }
 
 impl Unpublished<'_> {
-    /// The name in settings that were written for this member.
+    /// Returns the name in the host's settings, if they were written for this member and the name is valid and unused.
     pub(crate) fn name_on_host(self) -> Option<Name> {
         self.client_urls_on_host()?;
         let name = Name::from(self.settings.get(&Key::NAME)?.as_str());
@@ -25,6 +25,7 @@ impl Unpublished<'_> {
         (!is_taken && name.problem().is_none()).then_some(name)
     }
 
+    /// Returns the client URLs in the host's settings, unless one is a wildcard, localhost, or a peer's.
     pub(crate) fn client_urls_on_host(self) -> Option<Urls> {
         let urls = advertised_client_urls(self.settings);
         let is_own = |url: &Url| {
@@ -35,7 +36,8 @@ impl Unpublished<'_> {
         (!urls.is_empty() && urls.iter().all(is_own)).then_some(urls)
     }
 
-    /// A URL like the member's own unusable one, or like those of its peers. Where they differ, it has TLS.
+    /// Guesses a client URL from the member's own unusable one, or else from those of its peers. URLs with TLS are
+    /// preferred.
     pub(crate) fn guessed_client_url(self) -> Url {
         let with_port = |member: &LiveMember| {
             let urls = member.client_urls.iter().filter(|url| url.port().is_some());
@@ -46,15 +48,17 @@ impl Unpublished<'_> {
             let scheme = self.member.peer_urls.first().and_then(Url::scheme);
             Url::observed("http://127.0.0.1:2379").with_scheme(scheme.unwrap_or(Scheme::Http))
         };
+
         let model = with_port(self.member).or_else(of_peers).unwrap_or_else(usual);
         model.on_host(self.member.peer_urls.first_host())
     }
 
-    /// A peer URL like those of its peers, if `member add` was given the client port.
+    /// Suggests a peer URL like those of the other members, if `member add` was given the client port by mistake.
     pub(crate) fn corrected_peer_urls(self) -> Option<Urls> {
         let added = self.member.peer_urls.first().filter(|_| self.member.name.is_none())?;
         let guess = || [self.guessed_client_url()].into_iter().collect();
         self.client_urls_on_host().unwrap_or_else(guess).iter().find(|url| url.is_at(added))?;
+
         let models = self.peers().flat_map(|peer| &peer.peer_urls);
         let url = models.map(|url| url.on_host(added.host())).find(|url| !url.is_at(added))?;
         Some([url].into_iter().collect())
