@@ -51,8 +51,8 @@ pub(crate) use scratch::{PrivateFolder, unlinked_file};
 pub(crate) use unpacked_backup::UnpackedBackup;
 pub(crate) use wal::{first_index, segments};
 
-/// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery has put aside. `None`: it has no
-/// data. `wal_dir` is etcd's `--wal-dir`, if set.
+/// Reads a data directory of etcd 3.4 to 3.7, including data that a recovery renamed. Returns `None` if it has no data.
+/// `wal_dir` is etcd's `--wal-dir`, if set.
 pub(crate) fn inspection(
     data_dir: &Path,
     wal_dir: Option<&Path>,
@@ -86,7 +86,7 @@ fn unstarted_restore(log: &Log, marker: &[u8], has_renamed_data: bool) -> Option
     (is_unstarted && (marker.is_some() || has_renamed_data)).then_some(UnstartedRestore { marker })
 }
 
-/// Where the parts of a member's data are.
+/// The snapshot and WAL directories of a member's data.
 #[derive(Clone, Debug)]
 struct Directories {
     snapshots: PathBuf,
@@ -105,6 +105,7 @@ impl Directories {
         let found = candidates.into_iter().map(|place| Ok(place.read()?.map(|disk| (place, disk))));
         let mut found: Vec<_> =
             found.filter_map(Result::transpose).collect::<Result<_, Finding>>()?;
+
         let begun = |place: &Self| fs::metadata(&place.wal).and_then(|wal| wal.modified()).ok();
         found.sort_by_cached_key(|(place, _)| (!place.is_aside, begun(place)));
         let Some((place, mut newest)) = found.pop() else { return Ok(None) };
@@ -117,17 +118,21 @@ impl Directories {
         if newest.unstarted_restore.is_some() {
             newest.replaced = found.pop().map(|(_, old)| old.into());
         }
+
         Ok(Some((place, newest)))
     }
 
+    /// Lists the locations that may hold the member's data, whether in place or renamed.
     fn candidates(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Vec<Self>> {
         let within = entries(data_dir)?.into_iter();
         let within = within.filter_map(|path| Some((suffix(&path, "member")?, path)));
+
         // The programs of the `exec` driver rename the data directory itself.
         let own = data_dir.file_name().and_then(OsStr::to_str).unwrap_or_default();
         let beside = entries(&data_dir.with_file_name(".")).unwrap_or_default().into_iter();
         let beside = beside.filter_map(|path| Some((suffix(&path, own)?, path.join("member"))));
         let beside = beside.filter(|(suffix, _)| !suffix.is_empty());
+
         // Remove a trailing slash, which would turn the suffix into a name inside the folder.
         let wal_dir = wal_dir.map(|wal| wal.components().as_path());
         let directories = within.chain(beside).map(|(suffix, member)| {
@@ -138,10 +143,12 @@ impl Directories {
         Ok(directories.collect())
     }
 
+    /// Inspects the WAL and the database. Returns `None` if there is no data yet.
     fn read(&self) -> Result<Option<Inspection>, Finding> {
         let path = self.snapshots.join("db");
         let mut wal = self.read_log().map_err(unreadable(&self.wal))?;
         let database = BoltDatabase::open(&path).ok();
+
         // A member that has not joined yet has an empty database.
         let is_new = database.as_ref().map_or(!path.exists(), |database| database.index() == 0);
         // An empty WAL folder means that the log is lost. A missing folder may only mean that etcd uses
@@ -152,24 +159,29 @@ impl Directories {
             None if !is_lost() => return Err(self.has_no_log()),
             _ => {}
         }
+
         let state = match is_locked(&path).map_err(unreadable(&path))? {
             true => DiskState::Runs,
             false if self.is_aside => DiskState::PutAside,
             false => DiskState::Stopped,
         };
+
         let (begin, RaftSnapshot { members, v2_names }) = self.snapshot(&wal).unwrap_or_default();
         let is_seen = |flaw: &Flaw| state != DiskState::Runs || *flaw == Flaw::LostData;
         let whole =
             database.as_ref().filter(|database| state == DiskState::Runs || database.is_whole());
         let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
+
         let revision = whole.map(backup_contents::revision);
         let mut in_database = whole.map(backup_contents::state).unwrap_or_default();
         in_database.keys = whole.and_then(keyspace::keys_if_unconfigured);
         let v2_keys = v2_keys(begin, v2_names, &wal, flaw);
+
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };
         let index = database.as_ref().map(BoltDatabase::index).unwrap_or_default();
         let members_in_database = whole.map(BoltDatabase::members).unwrap_or_default();
+
         if let Some(database) = database.filter(|_| flaw == Some(Flaw::LostLog)) {
             let terms = [(index, database.term().unwrap_or_default())].into();
             let log = Log { terms, last: index, committed: index, beginning: None };
@@ -184,14 +196,17 @@ impl Directories {
                 ..Inspection::default()
             }));
         }
+
         // The WAL's commit index can lag. Every entry applied to the database is committed too.
         wal.log.committed = wal.log.committed.max(index).min(wal.log.last);
+
         // Without a snapshot that the log continues, only the database has the earlier changes of members.
         let point = flaw.filter(|_| begin < wal.continues).and_then(|_| self.shared_point(&wal));
         let (begin, members) = point.map_or((begin, members), |point| {
             let members = point.database.members().into_iter();
             (point.applied.index, members.map(|member| (member.id, member)).collect())
         });
+
         let disk = Disk { lists: lists(begin, members, &wal), log: wal.log, ..disk };
         let is_stale = |id: &MemberId| disk.lists.iter().flatten().all(|listed| listed.id != *id);
         let stale_members =
@@ -207,8 +222,8 @@ impl Directories {
         }))
     }
 
-    /// The index and content of the newest readable snapshot that the log refers to. Older entries may be
-    /// gone from the log.
+    /// Returns the index and content of the newest readable snapshot that the log refers to. Older entries may be gone
+    /// from the log.
     fn snapshot(&self, wal: &Wal) -> Option<(u64, RaftSnapshot)> {
         wal.committed_snapshots().find_map(|snapshot| {
             Some((snapshot.index, member_list::in_snapshot(&self.snapshot_file(snapshot))?))
@@ -219,13 +234,14 @@ impl Directories {
         self.snapshots.join(format!("{term:016x}-{index:016x}.snap"))
     }
 
-    /// Why etcd would not start, or would silently lose entries: since 3.5 it drops everything after a
-    /// damaged length field.
+    /// Finds the damage that would make etcd fail to start or silently lose entries. Since 3.5, etcd drops everything
+    /// after a damaged length field.
     fn flaw(&self, begin: u64, wal: &Wal, database: Option<&BoltDatabase>) -> Option<Flaw> {
         let first = wal.log.terms.keys().next().copied().unwrap_or_default();
         let has_snapshot =
             |term| wal.snapshots.iter().any(|snapshot| snapshot.index > 0 && snapshot.term <= term);
         let is_unsaved = !has_snapshot(u64::MAX);
+
         let fits = |database: &BoltDatabase| {
             // etcd 3.7 starts from the log's newest snapshot, even if its file is gone (`recoverSnapshot`). It also
             // runs on the databases of 3.6, which are the first to have a storage version.
@@ -236,6 +252,7 @@ impl Directories {
             let is_sent = || self.snapshots.join(format!("{needed:016x}.snap.db")).exists();
             wal.opens_at(begin) && (database.index() >= needed || is_sent())
         };
+
         match database {
             Some(database) if database.index() > wal.log.last => Some(Flaw::LostLog),
             // etcd was started on an empty directory: no leader has written to it, and its votes are lost.
@@ -257,6 +274,7 @@ impl Directories {
         }
     }
 
+    /// Builds the refusal for data without a WAL.
     fn has_no_log(&self) -> Finding {
         let place = self.wal.display();
         Finding::refusal(code::FILE_DIFFERS_FROM_DISKS, format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
@@ -265,7 +283,7 @@ impl Directories {
     }
 }
 
-/// The committed member list, and the list after all entries are applied.
+/// Returns the committed member list, and the list after all entries are applied.
 fn lists(begin: u64, mut members: MembersById, wal: &Wal) -> [Vec<ListedMember>; 2] {
     let mut changes = wal.changes.range(begin + 1..).peekable();
     [wal.log.committed, wal.log.last].map(|end| {
@@ -289,15 +307,15 @@ fn v2_keys(begin: u64, mut names: v2_keys::TopLevel, wal: &Wal, flaw: Option<Fla
     }
 }
 
-/// The suffix after `name` in a file's name: empty, or a dot and the id of the cluster whose data was renamed.
-/// `None`: the file has another name.
+/// Returns the suffix after `name` in a file's name: empty, or a dot and the id of the cluster whose data was renamed.
+/// Returns `None` for any other name.
 fn suffix(path: &Path, name: &str) -> Option<String> {
     let suffix = path.file_name()?.to_str()?.strip_prefix(name)?;
     let is_aside = suffix.strip_prefix('.').is_some_and(|id| id.parse::<ClusterId>().is_ok());
     (suffix.is_empty() || is_aside).then(|| suffix.to_owned())
 }
 
-/// The paths in a folder. Empty if the folder does not exist.
+/// Returns the paths in a folder. Empty if the folder does not exist.
 pub(crate) fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
     match fs::read_dir(folder) {
         Ok(entries) => entries.map(|entry| Ok(entry?.path())).collect(),

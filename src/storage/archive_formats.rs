@@ -11,7 +11,7 @@ use super::backup::has_key_bucket;
 use super::bbolt::BoltDatabase;
 use crate::base::finding::Finding;
 
-/// A format that is not a plain database.
+/// A compression or archive format that a backup may be packed with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
 pub(super) enum ArchiveFormat {
@@ -23,7 +23,7 @@ pub(super) enum ArchiveFormat {
     Bzip2,
 }
 
-/// Why nothing was unpacked.
+/// The reason why a backup could not be unpacked.
 #[derive(Debug)]
 pub(super) enum UnpackError {
     /// The file is damaged, encrypted, or compressed by a method that is not built in.
@@ -45,17 +45,18 @@ pub(super) struct ArchiveListing {
     has_v2_copy: bool,
 }
 
-/// The backup in one of kubespray's backup directories. Before etcd 3.6, `member/` beside it is a v2 copy without v3 keys.
+/// The name of the backup in kubespray's backup directories. Before etcd 3.6, `member/` beside it is a v2 copy without
+/// v3 keys.
 pub(crate) const KUBESPRAY_SNAPSHOT: &str = "snapshot.db";
 
-/// A v2 copy uses only a few pages, which fit into this many bytes.
+/// The number of bytes that are read to recognize a v2 copy, which uses only a few pages.
 const V2_COPY_SIZE: u64 = 1 << 20;
 
 /// How many bytes are needed to detect a format: one tar header.
 const HEAD: u64 = 512;
 
 impl ArchiveFormat {
-    /// `None`: the content is a plain database, or has an unknown format.
+    /// Detects the format from the first bytes. Returns `None` for a plain database or an unknown format.
     pub(super) fn detect(content: impl Read) -> io::Result<Option<Self>> {
         Ok(Self::from_head(&head(content)?))
     }
@@ -77,7 +78,7 @@ impl ArchiveFormat {
         matches!(self, Self::Gzip | Self::Zip | Self::Tar)
     }
 
-    /// Writes the one database that the file holds.
+    /// Extracts the only database in `file` to `out`.
     pub(super) fn unpack(self, file: File, out: &mut File) -> Result<(), UnpackError> {
         match self {
             Self::Gzip => gunzip(file, out),
@@ -87,7 +88,7 @@ impl ArchiveFormat {
         }
     }
 
-    /// The help that names the command that unpacks such a file.
+    /// Returns a hint with the command that unpacks the file at `path`.
     pub(super) fn help(self, path: &Path) -> String {
         let path = path.to_string_lossy();
         let path = shell_words::quote(&path);
@@ -101,7 +102,7 @@ impl ArchiveFormat {
         format!("unpack it first: `{command}`")
     }
 
-    /// The format whose command unpacks the file in one step. For tar inside gzip that is tar, which
+    /// Returns the format whose command unpacks the file in one step. For tar inside gzip that is tar, which
     /// decompresses by itself.
     pub(super) fn innermost(self, file: File) -> Self {
         let inner = || Self::detect(MultiGzDecoder::new(file)).ok().flatten();
@@ -110,7 +111,7 @@ impl ArchiveFormat {
 }
 
 impl UnpackError {
-    /// The finding for the file at `path`.
+    /// Converts this error into a finding about the file at `path`.
     pub(super) fn finding(self, path: &Path, format: ArchiveFormat) -> Finding {
         let place = path.display();
         match self {
@@ -149,11 +150,13 @@ fn not_one_backup(path: &Path, format: ArchiveFormat, listing: &ArchiveListing) 
         "`{}` is a {format} archive that does not contain exactly one backup",
         path.display()
     );
+
     let more = names.len().saturating_sub(SHOWN);
     let finding = Finding::refusal("E0493", message)
         .details(names.iter().take(SHOWN).map(|name| format!("it has `{name}`")))
         .details((more > 0).then(|| format!("and {more} more")))
         .help(format.help(path));
+
     if listing.has_data_directory() {
         return finding.help("then make a backup of that data: `etcdplan salvage DIR -o FILE`");
     }
@@ -164,6 +167,7 @@ fn gunzip(file: File, out: &mut File) -> Result<(), UnpackError> {
     let mut content = MultiGzDecoder::new(file);
     let head = head(&mut content).map_err(UnpackError::Read)?;
     let content = head.as_slice().chain(content);
+
     if BoltDatabase::begins(&head) {
         return copy(content, out);
     }
@@ -182,6 +186,7 @@ fn untar(mut content: impl Read, out: &mut File) -> Result<(), UnpackError> {
             listing.take(name, entry, out)?;
         }
     }
+
     // gzip's checksum comes after the end of the archive.
     copy(content, &mut io::sink())?;
     listing.end(ArchiveFormat::Tar)
@@ -190,6 +195,7 @@ fn untar(mut content: impl Read, out: &mut File) -> Result<(), UnpackError> {
 fn unzip(file: File, out: &mut File) -> Result<(), UnpackError> {
     let unread = |error| UnpackError::Read(io::Error::other(error));
     let mut archive = ZipArchive::new(file).map_err(unread)?;
+
     let mut listing = ArchiveListing::default();
     for index in 0..archive.len() {
         let entry = archive.by_index(index).map_err(unread)?;
@@ -211,6 +217,7 @@ impl ArchiveListing {
     ) -> Result<(), UnpackError> {
         let is_in_data_directory = Path::new(&name).ends_with("member/snap/db");
         self.names.push(name);
+
         let mut start = Vec::new();
         (&mut content).take(V2_COPY_SIZE).read_to_end(&mut start).map_err(UnpackError::Read)?;
         if !BoltDatabase::begins(&start) {
@@ -221,6 +228,7 @@ impl ArchiveListing {
             self.has_v2_copy = true;
             return Ok(());
         }
+
         self.databases += 1;
         if self.databases == 1 {
             copy(start.as_slice().chain(content), out)?;
@@ -242,7 +250,7 @@ impl ArchiveListing {
     }
 }
 
-/// Whether these bytes hold a complete database that has no place for v3 keys.
+/// Whether these bytes hold a complete database without the bucket for v3 keys.
 fn is_v2_copy(start: &[u8]) -> io::Result<bool> {
     let mut file = tempfile::tempfile()?;
     file.write_all(start)?;

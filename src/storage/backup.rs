@@ -21,18 +21,20 @@ pub fn read_backup(path: &Path) -> Result<Backup, Finding> {
 }
 
 impl UnpackedBackup {
-    /// See [`read_backup`].
+    /// Reads and verifies this backup, as [`read_backup`] does.
     pub(crate) fn read(&self) -> Result<Backup, Finding> {
         let path = self.source();
         let file = File::open(self.path()).map_err(unreadable(path))?;
         let size = file.metadata().map_err(unreadable(path))?.len();
         let database = BoltDatabase::open(self.path());
-        // Both read the whole file.
+
+        // The page check and the digests each read the whole file, so run them in parallel.
         let mut is_whole = false;
         let digests = thread::scope(|scope| {
             scope.spawn(|| is_whole = database.as_ref().is_ok_and(BoltDatabase::is_whole));
             Digests::read(&file).map_err(unreadable(path))
         })?;
+
         // `etcdctl snapshot save` appends a digest to the pages of the database.
         if size % 512 != 0 && !digests.is_at_end {
             return Err(broken(path, "its digest is wrong"));
@@ -42,6 +44,7 @@ impl UnpackedBackup {
             return Err(broken(path, "a page of it is damaged"));
         }
         check_is_restorable(&database, path)?;
+
         Ok(Backup {
             path: path.display().to_string(),
             sha256: digests.of_all,
@@ -54,6 +57,7 @@ impl UnpackedBackup {
     pub(crate) fn verify_snapshot(&self) -> Result<Backup, Finding> {
         let path = self.source();
         let bad = |code, what| Finding::error(code, format!("`{}` {what}", path.display()));
+
         let metadata = self.path().metadata().map_err(unreadable(path))?;
         if metadata.is_file() && metadata.len() == 0 {
             return Err(bad("E0476", "is empty"));
@@ -67,6 +71,7 @@ impl UnpackedBackup {
                 "has no digest at its end: the file is truncated, or is a plain copy of a database file",
             ));
         }
+
         self.read().map_err(|finding| match finding.severity {
             Severity::Refusal => {
                 Finding { severity: Severity::Error, code: "E0474".into(), ..finding }
@@ -87,7 +92,7 @@ pub(crate) fn disable_authentication(data_dir: &Path) -> io::Result<()> {
     BoltDatabase::disable_authentication(&data_dir.join("member/snap/db"))
 }
 
-/// The members that the database of a restored data directory lists.
+/// Returns the members that the database of a restored data directory lists.
 pub(crate) fn members_in_database(data_dir: &Path) -> io::Result<Vec<ListedMember>> {
     Ok(BoltDatabase::open(&data_dir.join("member/snap/db"))?.members())
 }
@@ -115,6 +120,7 @@ pub(super) fn append_digest(database: &Path) -> io::Result<()> {
     file.write_all(&sum)
 }
 
+/// Builds the refusal for an invalid backup.
 pub(super) fn broken(path: &Path, reason: impl Display) -> Finding {
     Finding::refusal("E0475", format!("`{}` is not a valid backup: {reason}", path.display()))
         .help("take another backup, or copy this one again")

@@ -14,7 +14,7 @@ use crate::cluster::survey::ListedMember;
 use crate::evidence::remains::BackupFacts;
 use crate::evidence::v2::StoredState;
 
-/// The state that a restore brings back.
+/// The state besides keys that restoring a backup brings back, such as alarms and users.
 #[derive(Debug)]
 pub(crate) struct Contents {
     pub facts: BackupFacts,
@@ -24,7 +24,7 @@ pub(crate) struct Contents {
     database: BoltDatabase,
 }
 
-/// `AlarmType` in etcd's `rpc.proto`.
+/// The values of `AlarmType` in etcd's `rpc.proto`.
 const NOSPACE: u64 = 1;
 const CORRUPT: u64 = 2;
 
@@ -34,10 +34,12 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     let file = UnpackedBackup::open(path)?;
     let database = BoltDatabase::open(file.path()).map_err(|error| broken(path, error))?;
     check_is_restorable(&database, path)?;
+
     let size = Size(file.path().metadata().map_err(|error| broken(path, error))?.len());
     let StoredState { cluster_version: version, is_downgrading, .. } = state(&database);
     let has_authentication =
         database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]);
+
     Ok(Contents {
         facts: BackupFacts {
             revision: revision(&database),
@@ -54,14 +56,14 @@ pub(crate) fn contents(path: &Path) -> Result<Contents, Finding> {
     })
 }
 
-/// The current revision of a database. The revision of a compaction counts too, because a compaction removes
+/// Returns the current revision of a database. The revision of a compaction counts too, because a compaction removes
 /// the last revision if that was a deletion (`restore` in etcd's `kvstore.go`).
 pub(super) fn revision(database: &BoltDatabase) -> u64 {
     let last = database.last_key(b"key").and_then(|key| main_revision(&key));
     last.max(compacted_revision(database)).unwrap_or_default().max(1)
 }
 
-/// The revision of the last compaction, finished or not. `None`: there was none.
+/// Returns the revision of the last compaction, finished or not. `None`: there was none.
 pub(super) fn compacted_revision(database: &BoltDatabase) -> Option<u64> {
     let keys = [&b"finishedCompactRev"[..], b"scheduledCompactRev"];
     keys.into_iter().filter_map(|key| main_revision(&database.get(b"meta", key)?)).max()
@@ -86,11 +88,13 @@ impl Contents {
         self.alarms.iter().filter_map(|kind| alarm(*kind))
     }
 
+    /// Warns that a restore brings back the backup's users, and says if the operator's login would fail.
     fn users(&self, user: Option<&str>, password: Option<&str>) -> Finding {
         let message = "authentication is enabled in the backup: \
                        users, passwords and roles will be as they were when the backup was taken";
         let finding = Finding::warning("W0493", message)
             .detail(format!("the backup is at revision {}", self.facts.revision));
+
         let problem = match user {
             Some(user) => self.why_refused(user, password),
             None => Some("no user is named, so only a client certificate can log in".to_owned()),
@@ -102,15 +106,17 @@ impl Contents {
         )
     }
 
-    /// Why the restored cluster would refuse this login.
+    /// Returns the reason why the restored cluster would refuse this login, if any.
     fn why_refused(&self, user: &str, password: Option<&str>) -> Option<String> {
         let Some(entry) = self.database.get(b"authUsers", user.as_bytes()) else {
             return Some(format!("the backup has no user `{user}`"));
         };
+
         // The third field of `authpb.User`.
         if !parts(&entry, 3).any(|role| role == b"root") {
             return Some(format!("user `{user}` lacks the `root` role in the backup"));
         }
+
         // The second field of `authpb.User`. It is empty for a user without a password.
         let hash = String::from_utf8_lossy(part(&entry, 2));
         let is_same = hash.is_empty().then_some(false).or(bcrypt::verify(password?, &hash).ok())?;
@@ -118,7 +124,8 @@ impl Contents {
     }
 }
 
-/// A database consists of whole pages, so a file that ends with a page has no digest after it.
+/// Warns if a backup has no digest. A database consists of whole pages, so a file that ends with a page has no digest
+/// after it.
 fn no_digest(size: Size) -> Option<Finding> {
     size.0.is_multiple_of(512).then(|| {
         Finding::warning("W0496", "the backup has no digest, so its content could not be verified")
@@ -127,7 +134,7 @@ fn no_digest(size: Size) -> Option<Finding> {
     })
 }
 
-/// The warning for an alarm in a backup. A restore keeps alarms, although the members that raised them are not
+/// Returns the warning for an alarm in a backup. A restore keeps alarms, although the members that raised them are not
 /// in the new cluster. Members can still join, so the recovery finishes.
 fn alarm(kind: u64) -> Option<Finding> {
     let warning = |name| {
@@ -148,11 +155,13 @@ fn alarm(kind: u64) -> Option<Finding> {
     }
 }
 
+/// Reads a database's cluster version, size, alarms and downgrade state.
 pub(super) fn state(database: &BoltDatabase) -> StoredState {
     let version = database.get(b"cluster", b"clusterVersion");
     // etcd's `DowngradeInfo`, which a restore keeps.
     let downgrade = database.get(b"cluster", b"downgrade").unwrap_or_default();
     let downgrade: serde_json::Value = serde_json::from_slice(&downgrade).unwrap_or_default();
+
     StoredState {
         cluster_version: version.and_then(|text| String::from_utf8(text).ok()?.parse().ok()),
         db_size: Some(Size(database.size())),

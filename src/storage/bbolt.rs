@@ -40,7 +40,7 @@ struct BoltPage {
 /// Which leaf of a tree is wanted.
 #[derive(Clone, Copy, Debug)]
 enum Seek<'a> {
-    /// The one that would hold this key.
+    /// The leaf that would hold this key.
     Key(&'a [u8]),
     Last,
 }
@@ -48,10 +48,10 @@ enum Seek<'a> {
 /// The size of a page header, and of the bucket header before an inline page.
 const HEAD: usize = 16;
 
-/// No valid tree is deeper, and a damaged one may have cycles.
+/// The maximum depth to which a tree is followed. No valid tree is deeper, and a damaged one may have cycles.
 const DEPTH: usize = 32;
 
-/// The first field of a meta page.
+/// The magic number at the start of a meta page.
 const MAGIC: u32 = 0xed0c_daed;
 
 impl BoltDatabase {
@@ -77,6 +77,7 @@ impl BoltDatabase {
         let offsets = [0, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16];
         let found = offsets.map(|offset| Self::read_meta(file.try_clone()?, offset));
         let whole = found.into_iter().collect::<io::Result<Vec<_>>>()?.into_iter().flatten();
+
         let broken = || io::Error::new(io::ErrorKind::InvalidData, "it is truncated or damaged");
         whole.max_by_key(|database| database.transaction).ok_or_else(broken)
     }
@@ -88,11 +89,13 @@ impl BoltDatabase {
         if offset + 80 > length {
             return Ok(None);
         }
+
         file.read_exact_at(&mut bytes, offset)?;
         let page = BoltPage { offset, bytes };
         let number = |at, length| page.number(HEAD + at, length).unwrap_or_default();
         let (page_size, root, pages, transaction) =
             (number(8, 4), number(16, 8), number(40, 8), number(48, 8));
+
         // The checksum is FNV-1a over the preceding fields.
         let sum = page.bytes.iter().skip(HEAD).take(56).fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
             (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
@@ -100,6 +103,7 @@ impl BoltDatabase {
         let is_whole = number(0, 4) == u64::from(MAGIC)
             && number(56, 8) == sum
             && pages.checked_mul(page_size).is_some_and(|end| end <= length);
+
         let free_list = Some(number(32, 8)).filter(|page| *page != u64::MAX);
         Ok(is_whole.then_some(Self { file, page_size, pages, root, free_list, transaction }))
     }
@@ -123,6 +127,7 @@ impl BoltDatabase {
             if size > self.size() {
                 return Err(damaged());
             }
+
             let entries = page.entry_list();
             if page.is_leaf() {
                 for (key, value) in entries.into_iter().rev() {
@@ -131,6 +136,7 @@ impl BoltDatabase {
             } else {
                 waiting.extend(entries.iter().filter_map(|(_, child)| page.number(child.start, 8)));
             }
+
             let Some(next) = waiting.pop() else { return Ok(size) };
             page = self
                 .page(next)
@@ -139,7 +145,7 @@ impl BoltDatabase {
         }
     }
 
-    /// The size of all pages, used or free.
+    /// Returns the size of all pages, used or free.
     pub(super) const fn size(&self) -> u64 {
         self.pages * self.page_size
     }
@@ -148,12 +154,12 @@ impl BoltDatabase {
         self.entries(self.page(self.root)).map(|(name, _)| name).collect()
     }
 
-    /// The index of the last log entry applied to the database.
+    /// Returns the index of the last log entry applied to the database.
     pub(super) fn index(&self) -> u64 {
         self.number(b"consistent_index").unwrap_or_default()
     }
 
-    /// The term of that entry, from etcd 3.5 on.
+    /// Returns the term of the last applied log entry. Only etcd 3.5 and later record it.
     pub(super) fn term(&self) -> Option<u64> {
         self.number(b"term")
     }
@@ -163,7 +169,8 @@ impl BoltDatabase {
         entries.filter_map(|(_, member)| member_list::in_database(&member)).collect()
     }
 
-    /// Where these small buckets and the tree of buckets are, as far as the pages that the file has so far show that.
+    /// Returns the byte ranges of the pages of these small buckets and of the tree of buckets. In a partial copy, it
+    /// finds only those that the pages already present point to.
     pub(super) fn ranges_of(&self, buckets: &[&[u8]]) -> Vec<Range<u64>> {
         let mut pages = BTreeSet::new();
         for page in buckets.iter().filter_map(|name| self.root_of(name)).chain(self.page(self.root))
@@ -175,14 +182,14 @@ impl BoltDatabase {
         pages.into_iter().filter_map(|number| self.range(number)).collect()
     }
 
-    /// The same for the pages on the way to one key of a bucket, or else to its last key.
+    /// Returns the byte ranges of the pages on the path to a key of a bucket, or to its last key if `key` is `None`.
     pub(super) fn ranges_to(&self, bucket: &[u8], key: Option<&[u8]>) -> Vec<Range<u64>> {
         let below = |page: &BoltPage| self.child(page, key.map_or(Seek::Last, Seek::Key));
         let path = std::iter::successors(self.root_of(bucket), below).take(DEPTH);
         path.filter_map(|page| self.range(page.offset / self.page_size)).collect()
     }
 
-    /// The bytes of a page and of its overflow pages.
+    /// Returns the byte range of a page and its overflow pages.
     fn range(&self, number: u64) -> Option<Range<u64>> {
         let page = self.page(number)?;
         Some(page.offset..page.offset + u64::try_from(page.bytes.len()).ok()?)
@@ -197,7 +204,7 @@ impl BoltDatabase {
         file.sync_all()
     }
 
-    /// Turns authentication off in a private copy, which can then be read without the passwords of its time.
+    /// Turns authentication off in a private copy, which can then be read without the passwords stored in it.
     pub(super) fn disable_authentication(path: &Path) -> io::Result<()> {
         const FLAG: &[u8] = b"authEnabled";
         let Some(page) = Self::open(path)?.bucket(b"auth", Seek::Key(FLAG)) else { return Ok(()) };
@@ -223,11 +230,13 @@ impl BoltDatabase {
         self.bucket(bucket, Seek::Last).is_some()
     }
 
+    /// Reads a number from the `meta` bucket.
     fn number(&self, key: &[u8]) -> Option<u64> {
         self.get(b"meta", key)?.try_into().map(u64::from_be_bytes).ok()
     }
 
-    /// The keys and values of a tree that fits into memory, in order. Of a damaged tree, those that can be read.
+    /// Reads all keys and values of a small tree into memory, in order. If it is damaged, returns those read before the
+    /// damage.
     fn entries(&self, root: Option<BoltPage>) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         let mut entries = Vec::new();
         if let Some(root) = root {
@@ -236,7 +245,7 @@ impl BoltDatabase {
         entries.into_iter().rev()
     }
 
-    /// A leaf of a bucket.
+    /// Finds the leaf page that `seek` selects in the named bucket.
     fn bucket(&self, name: &[u8], seek: Seek<'_>) -> Option<BoltPage> {
         self.descend(self.root_of(name)?, seek)
     }
@@ -246,7 +255,8 @@ impl BoltDatabase {
         self.bucket_root(&buckets, buckets.value(bucket)?)
     }
 
-    /// The first page of the bucket that has this value in a page of buckets.
+    /// Returns a bucket's root page, which may be inline. `value` is the range of the bucket's value in the page
+    /// `buckets`.
     fn bucket_root(&self, buckets: &BoltPage, value: Range<usize>) -> Option<BoltPage> {
         let inner = value.start + HEAD..value.end;
         match buckets.number(value.start, 8)? {
@@ -286,6 +296,7 @@ impl BoltDatabase {
             self.file.read_exact_at(&mut bytes, offset).ok()?;
             Some(BoltPage { offset, bytes })
         };
+
         let first = read(1)?;
         match first.number(12, 4)? {
             0 => Some(first),
@@ -303,7 +314,7 @@ impl BoltPage {
         self.number(8, 2).is_some_and(|flags| flags & 2 != 0)
     }
 
-    /// Each key and the byte range of its value. On a branch page, the value is the child's page number.
+    /// Returns each key and the byte range of its value. On a branch page, the value is the child's page number.
     fn entries(&self) -> impl Iterator<Item = (&[u8], Range<usize>)> {
         let count = self.number(10, 2).unwrap_or_default();
         (0..count).zip((HEAD..).step_by(16)).map_while(|(_, at)| {
@@ -319,7 +330,7 @@ impl BoltPage {
         })
     }
 
-    /// `collect` would grow the list several times for each page.
+    /// Returns `entries` as a preallocated list. `collect` would grow the list several times for each page.
     fn entry_list(&self) -> Vec<(&[u8], Range<usize>)> {
         let entries = self.entries();
         let mut list = Vec::with_capacity(entries.size_hint().1.unwrap_or_default());

@@ -1,4 +1,5 @@
-//! A few pages of a database on another host, which show its members and its last write without a program there.
+//! A partial copy of a remote database. A few pages show its members and its last write, without a helper program on
+//! the host.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -16,25 +17,25 @@ use crate::cluster::observation::LiveMember;
 use crate::evidence::default_ids::is_unconfigured;
 use crate::evidence::hosts::{History, StoredMembers};
 
-/// More than etcd's largest request. Only a damaged page claims to be longer.
+/// The size limit for a page. It exceeds etcd's largest request, so only a damaged page claims to be longer.
 const LONGEST_PAGE: u64 = 16 << 20;
 
-/// A sparse file without a name, which has only the parts that were added.
+/// A partial copy of a database, in a sparse temporary file that has only the ranges added so far.
 #[derive(Debug)]
 pub(crate) struct DatabaseExcerpt {
     file: File,
     added: Vec<Range<u64>>,
-    /// Whether etcd has written to the database between two parts.
+    /// Whether etcd wrote to the database while the parts were read.
     pub has_changed: bool,
 }
 
-/// What an excerpt is read for.
+/// The information to read from a database, which decides the pages that an excerpt needs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Wanted<'a> {
     Members,
     /// The members, and the last write.
     History,
-    /// The write at the revision of this one.
+    /// The database's write at the same revision as the given write.
     Write(&'a Write),
 }
 
@@ -59,7 +60,7 @@ impl DatabaseExcerpt {
         Ok(Self { file, added: Vec::new(), has_changed: false })
     }
 
-    /// A database on this machine. `None`: it is missing, empty or closed to this user.
+    /// Opens a complete local database as an excerpt. Returns `None` if it is missing, empty or unreadable.
     pub(crate) fn whole(path: &Path) -> Option<Self> {
         let file =
             File::open(path).ok().filter(|file| file.metadata().is_ok_and(|it| it.len() > 0))?;
@@ -77,9 +78,10 @@ impl DatabaseExcerpt {
             .is_err_and(|why| why.kind() == io::ErrorKind::InvalidData)
     }
 
-    /// The parts that are needed next.
+    /// Returns the byte ranges that must be fetched next for `wanted`.
     pub(crate) fn lacking(&self, wanted: Wanted<'_>) -> Vec<Range<u64>> {
         let Ok(database) = BoltDatabase::from_file(&self.file) else { return Vec::new() };
+
         let of_members = || database.ranges_of(&[b"members", b"members_removed", b"meta"]);
         let mut ranges = match wanted {
             Wanted::Members => of_members(),
@@ -94,6 +96,7 @@ impl DatabaseExcerpt {
                     .concat()
             }
         };
+
         ranges
             .retain(|range| !self.added.contains(range) && range.end - range.start <= LONGEST_PAGE);
         ranges
@@ -114,6 +117,7 @@ impl DatabaseExcerpt {
         // A damaged tree must not pass for an empty one.
         let is_read = !self.has_changed && database.has_last_leaf(b"key");
         let auth = |key| database.get(b"auth", key).filter(|_| is_read);
+
         Some(History {
             revision: is_read.then(|| backup_contents::revision(&database)),
             keys: if is_read { keys_if_unconfigured(&database) } else { None },
@@ -132,7 +136,7 @@ impl DatabaseExcerpt {
         write(&database, database.last_key(b"key")?)
     }
 
-    /// The write that this database has at the revision of another one.
+    /// Returns this database's write at the revision of `other`, if it has one.
     pub(crate) fn write_at(&self, other: &Write) -> Option<Write> {
         write(&BoltDatabase::from_file(&self.file).ok()?, other.position.clone())
     }

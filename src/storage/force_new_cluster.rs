@@ -27,12 +27,15 @@ impl Replay<'_> {
         let own = before.disk.survivor().map_err(|reason| {
             Finding::refusal("E0490", format!("`{place}` cannot be recovered in place: {reason}"))
         })?;
+
         let unwritten = |error| Finding::error("E0003", format!("cannot write `{place}`: {error}"));
         let owner = fs::metadata(&directories.wal).map_err(unreadable(&directories.wal))?;
+
         directories.commit_log(&before.disk).map_err(unwritten)?;
         let applied = self.apply_log(own).await;
         directories.give_to(&owner).map_err(unwritten)?;
         applied?;
+
         let (_, after) = stopped(self.data_dir, self.wal_dir)?;
         if let Some(other) = after.disk.list_after_log().iter().find(|member| member.id != own.id) {
             let message = format!("etcd did not remove member {} from `{place}`", other.id);
@@ -51,6 +54,7 @@ impl Directories {
         let database = self.snapshots.join("db");
         let database = File::options().create(true).append(true).open(database)?;
         flock(&database, FlockOperation::NonBlockingLockExclusive)?;
+
         let learners = disk.list_after_log().iter().filter(|member| member.role == Role::Learner);
         let changes = learners.map(|ListedMember { id, .. }| {
             if *id == disk.member { ConfChange::promotion(*id) } else { ConfChange::removal(*id) }

@@ -6,13 +6,14 @@ use super::excerpt::{DatabaseExcerpt, Wanted, Write};
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{History, Seen, Site};
 
-/// A way to the databases of sites.
+/// A reader of the database at a site, whether local or remote.
 pub(crate) trait DatabaseReader {
-    /// An excerpt with the pages for what is `wanted`. `None`: the database cannot be read.
+    /// Reads an excerpt with the pages for `wanted`. Returns `None` if the database cannot be read.
     async fn read(&self, site: &Site, wanted: Wanted<'_>) -> Option<DatabaseExcerpt>;
 }
 
-/// Adds its history to the data of each site, unless all data serves.
+/// Reads each site's database history, and compares the last writes of sites that are split from each other. Does
+/// nothing if all data is being served and no host sets `force-new-cluster`.
 pub(crate) async fn add_histories(
     sites: &mut [&mut Site],
     live: &Observation,
@@ -22,6 +23,7 @@ pub(crate) async fn add_histories(
     if !sites.iter().any(|site| site.has_idle_data(live) || is_forced(site)) {
         return;
     }
+
     let read = sites.iter().map(async |site| {
         site.data()?;
         let database = reader.read(site, Wanted::History).await?;
@@ -33,6 +35,7 @@ pub(crate) async fn add_histories(
         set_history(site, history);
         last_writes.push(last_write.flatten());
     }
+
     let all: Vec<&Site> = sites.iter().map(|site| &**site).collect();
     let compared = all.iter().zip(&last_writes).map(async |(site, last)| {
         let (mut history, last) = (site.history()?.clone(), last.as_ref());
@@ -47,7 +50,8 @@ pub(crate) async fn add_histories(
     }
 }
 
-/// A write that is missing may have been compacted, unless the database has not come so far.
+/// Whether a site's database has this write. Returns `None` if that is unknown: a missing write may have been
+/// compacted, unless the database has not reached its revision.
 async fn has_write(site: &Site, write: &Write, reader: &impl DatabaseReader) -> Option<bool> {
     if site.history()?.revision.is_some_and(|revision| revision < write.revision()) {
         return Some(false);
@@ -62,7 +66,7 @@ fn set_history(site: &mut Site, history: Option<History>) {
     }
 }
 
-/// The databases are on this machine.
+/// The reader for databases on this machine.
 pub(crate) struct LocalDatabases;
 
 impl DatabaseReader for LocalDatabases {

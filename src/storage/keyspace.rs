@@ -1,4 +1,4 @@
-//! Counts what takes the space in a database.
+//! Measures the space usage of a database, by key and prefix.
 //!
 //! The bucket `key` has an entry for each revision of each key, in the order of the revisions. It is read backwards, so
 //! the first entry of a key is its current value, and all others are history. No name is kept for each key, only a hash:
@@ -22,10 +22,10 @@ use crate::evidence::keyspace::{Keyspace, NamedUsage, Usage};
 
 use prefixes::PrefixTree;
 
-/// How many of the largest keys are listed, and of the most rewritten ones.
+/// The length of the lists of the largest and the most rewritten keys.
 const LISTED_KEYS: usize = 10;
 
-/// Reads a snapshot. `progress` gets the bytes that are counted so far.
+/// Measures the space usage of a snapshot. `progress` receives the number of bytes counted so far.
 pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::Result<Keyspace> {
     let database = BoltDatabase::from_file(file)?;
     let mut count = Count::of(&database, PrefixTree::default(), &mut progress)?;
@@ -33,6 +33,7 @@ pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::R
         let chosen = count.into_chosen_prefixes();
         count = Count::of(&database, chosen, &mut progress)?;
     }
+
     let (mut leases, mut leases_without_keys) = (0, 0);
     let mut used = count.used;
     used += database.visit(b"lease", |_, lease| {
@@ -43,6 +44,7 @@ pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::R
     {
         used += database.visit(bucket, |_, _| {})?;
     }
+
     Ok(Keyspace {
         revision: revision(&database),
         compacted_revision: compacted_revision(&database),
@@ -58,7 +60,7 @@ pub(crate) fn read_keyspace(file: &File, mut progress: impl FnMut(u64)) -> io::R
     })
 }
 
-/// How many keys exist. Up to 3.5, `etcdutl snapshot status` counts all their revisions instead.
+/// Counts the keys that exist. Up to 3.5, `etcdutl snapshot status` counts all their revisions instead.
 pub(crate) fn count_keys(file: &File) -> io::Result<u64> {
     keys_in(&BoltDatabase::from_file(file)?)
 }
@@ -80,14 +82,15 @@ fn keys_in(database: &BoltDatabase) -> io::Result<u64> {
 /// An entry of the bucket `key`: `KeyValue` in etcd's `kv.proto`.
 struct Revision<'a> {
     key: &'a [u8],
-    /// Of the name and the value.
+    /// The combined size of the key and the value.
     bytes: u64,
     lease: Option<u64>,
     is_deletion: bool,
 }
 
 impl<'a> Revision<'a> {
-    /// `None` for the empty entry with which a restore raises the revision. No key has an empty name.
+    /// Parses an entry. Returns `None` for the empty entry with which a restore raises the revision. No real key is
+    /// empty.
     fn new(revision: &[u8], entry: &'a [u8]) -> Option<Self> {
         let (mut key, mut value, mut lease): (&[u8], &[u8], _) = Default::default();
         for (field, number, part) in fields(entry) {
@@ -98,6 +101,7 @@ impl<'a> Revision<'a> {
                 _ => {}
             }
         }
+
         (!key.is_empty()).then(|| Self {
             key,
             bytes: (key.len() + value.len()).try_into().unwrap_or_default(),
@@ -107,7 +111,7 @@ impl<'a> Revision<'a> {
         })
     }
 
-    /// Among ten million keys, two have the same hash in one of 370,000 databases.
+    /// Returns a 64-bit hash of the key. Among ten million keys, two have the same hash in one of 370,000 databases.
     fn key_hash(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         hasher.write(self.key);
@@ -118,7 +122,7 @@ impl<'a> Revision<'a> {
 #[expect(clippy::disallowed_types, reason = "it is never iterated")]
 type Table<V> = std::collections::HashMap<u64, V>;
 
-/// A value for the hash of each key. A single table would need half as much memory again while it grows.
+/// A map from key hashes to values, split into 32 tables. A single table would need 50% more memory while it grows.
 #[derive(Default)]
 struct ByHash<V>([Table<V>; 32]);
 
@@ -131,7 +135,7 @@ impl<V> ByHash<V> {
     }
 }
 
-/// One pass over all revisions.
+/// The totals of one pass over all revisions.
 #[derive(Default)]
 struct Count {
     keys: ByHash<KeyCount>,
@@ -143,10 +147,10 @@ struct Count {
     used: u64,
 }
 
-/// What a [`Usage`] needs for one key, in less memory. A value has less than 4 GiB.
+/// A compact form of [`Usage`] for one key. A value is smaller than 4 GiB, so its size fits into 32 bits.
 #[derive(Clone, Copy, Default)]
 struct KeyCount {
-    /// Absent for a deleted key.
+    /// The size of the key and its current value, or `None` for a deleted key.
     live_bytes: Option<NonZeroU32>,
     has_lease: bool,
     history_revisions: u32,
@@ -177,6 +181,7 @@ impl Count {
                 NonZeroU32::new(bytes.try_into().unwrap_or(u32::MAX)).filter(|_| is_live);
             KeyCount { live_bytes, has_lease: lease.is_some(), ..KeyCount::default() }
         });
+
         if is_live {
             self.leases_with_keys.extend(lease);
             self.prefixes.add(key, of_key.usage());
@@ -186,6 +191,7 @@ impl Count {
             let usage = Usage { history_revisions: 1, history_bytes: bytes, ..Usage::default() };
             self.prefixes.add(key, usage);
         }
+
         let usage = of_key.usage();
         self.largest.offer(usage.live_bytes, key, usage);
         self.most_rewritten.offer(usage.history_revisions, key, usage);
@@ -226,12 +232,14 @@ impl Ranking {
         if score < lowest {
             return;
         }
+
         let is_full = self.0.len() == LISTED_KEYS;
         match self.0.iter_mut().find(|ranked| ranked.key == key) {
             Some(ranked) => (ranked.score, ranked.usage) = (score, usage),
             None if score == lowest && is_full => return,
             None => self.0.push(Ranked { score, key: key.to_vec(), usage }),
         }
+
         self.0.sort_by_key(|ranked| Reverse(ranked.score));
         self.0.truncate(LISTED_KEYS);
     }

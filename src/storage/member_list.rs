@@ -17,7 +17,7 @@ use crate::cluster::survey::ListedMember;
 
 pub(super) type MembersById = BTreeMap<MemberId, ListedMember>;
 
-/// How an entry changes the list.
+/// A change that a log entry makes to the member list.
 #[derive(Clone, Debug)]
 pub(super) enum ConfChange {
     /// Adds the member, or changes its role.
@@ -54,6 +54,7 @@ pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
     if u64::from(crc32c::crc32c(snapshot)) != number(&file, 1) {
         return None;
     }
+
     let store: Value = serde_json::from_slice(part(snapshot, 1)).ok()?;
     let attributes = |id: u64, part: &str| {
         // etcd writes ids without leading zeros.
@@ -62,6 +63,7 @@ pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
         let text = store.pointer(&path).and_then(Value::as_str).unwrap_or_default();
         serde_json::from_str::<Attributes>(text).unwrap_or_default()
     };
+
     let list = part(part(snapshot, 2), 1);
     let voters = numbers(list, 1).map(|id| (id, Role::Voter));
     let learners = numbers(list, 2).map(|id| (id, Role::Learner));
@@ -70,6 +72,7 @@ pub(super) fn in_snapshot(path: &Path) -> Option<RaftSnapshot> {
         ConfChange::List(MemberId(id), role, attributes(id, "raftAttributes")).apply(&mut members);
         ConfChange::Describe(MemberId(id), attributes(id, "attributes")).apply(&mut members);
     }
+
     Some(RaftSnapshot { members, v2_names: v2_keys::in_store(&store) })
 }
 
@@ -86,11 +89,12 @@ impl ConfChange {
     /// The kind of entries that change the list (`raftpb.EntryConfChange`).
     pub(super) const KIND: u64 = 1;
 
-    /// The change that a log entry makes to the member list, if any.
+    /// Returns the change that a log entry makes to the member list, if any.
     pub(super) fn read(kind: u64, data: &[u8]) -> Option<Self> {
         if kind != Self::KIND {
             return Self::publication(data);
         }
+
         let attributes = serde_json::from_slice(part(data, 4)).unwrap_or_default();
         let member = MemberId(number(data, 3));
         match number(data, 2) {
@@ -117,18 +121,19 @@ impl ConfChange {
             let mut urls = peer_urls.iter().flat_map(Urls::to_strings);
             [*role, member.role] == [Role::Learner; 2] || urls.any(|url| taken.contains(&url))
         };
+
         let joins = |change: &Self| matches!(change, Self::Describe(known, _) if known == id);
         log.range(..at).any(|(_, change)| matches!(change, Self::Remove(removed) if removed == id))
             || (members.values().any(is_in_the_way) && !log.values().any(joins))
     }
 
-    /// The entry that makes a learner a voter.
+    /// Encodes the configuration change that makes a learner a voter.
     pub(super) fn promotion(member: MemberId) -> Vec<u8> {
         let context = format!(r#"{{"id":{},"peerURLs":null,"isPromote":true}}"#, member.0);
         encode(&[0, 0, member.0], context.as_bytes())
     }
 
-    /// The entry that removes a member.
+    /// Encodes the configuration change that removes a member.
     pub(super) fn removal(member: MemberId) -> Vec<u8> {
         encode(&[0, 1, member.0], &[])
     }
@@ -144,6 +149,7 @@ impl ConfChange {
             let published = Attributes { name, client_urls, ..Attributes::default() };
             return Some(Self::Describe(member, published));
         }
+
         let path = text(part(request, 3))?.strip_prefix("/0/members/")?;
         let member = path.strip_suffix("/attributes")?.parse().ok()?;
         Some(Self::Describe(member, serde_json::from_slice(part(request, 4)).ok()?))
@@ -158,6 +164,7 @@ impl ConfChange {
                 (id, attributes)
             }
         };
+
         let Some(member) = members.get_mut(id) else { return };
         member.id = *id;
         if !attributes.name.is_empty() {

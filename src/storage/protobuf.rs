@@ -7,22 +7,22 @@ use prost::encoding::{
     uint64,
 };
 
-/// The number in a field; 0 if there is none.
+/// Returns the number in a field, or 0 if the field is absent.
 pub(super) fn number(message: &[u8], field: u32) -> u64 {
     numbers(message, field).next().unwrap_or_default()
 }
 
-/// The numbers in a repeated field.
+/// Returns the numbers in a repeated field.
 pub(super) fn numbers(message: &[u8], field: u32) -> impl Iterator<Item = u64> {
     fields(message).filter(move |(found, ..)| *found == field).map(|(_, number, _)| number)
 }
 
-/// The bytes, string or message in a field; empty if the field is absent.
+/// Returns the bytes, string or message in a field; empty if the field is absent.
 pub(super) fn part(message: &[u8], field: u32) -> &[u8] {
     parts(message, field).next().unwrap_or_default()
 }
 
-/// The bytes, texts or messages in a repeated field.
+/// Returns the bytes, texts or messages in a repeated field.
 pub(super) fn parts(message: &[u8], field: u32) -> impl Iterator<Item = &[u8]> {
     fields(message).filter(move |(found, ..)| *found == field).map(|(.., part)| part)
 }
@@ -35,6 +35,7 @@ pub(super) fn is_whole(mut message: &[u8]) -> bool {
             message = rest;
             continue;
         }
+
         let Ok((field, kind)) = decode_key(&mut message) else { return false };
         if skip_field(kind, field, &mut message, DecodeContext::default()).is_err() {
             return false;
@@ -52,6 +53,7 @@ fn after_short_field(message: &[u8]) -> Option<&[u8]> {
         [low, middle, high @ ..0x80, ref rest @ ..] => ([low, middle, high], rest),
         _ => return None,
     };
+
     let digit = |byte: u8| usize::from(byte & 0x7f);
     match tag & 7 {
         0 => Some(rest),
@@ -60,7 +62,7 @@ fn after_short_field(message: &[u8]) -> Option<&[u8]> {
     }
 }
 
-/// Each field as (tag, value or length, bytes). Iteration stops where the message is damaged.
+/// Iterates over the fields as (field number, value or length, bytes). Stops where the message is damaged.
 pub(super) fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, u64, &[u8])> {
     iter::from_fn(move || {
         let (field, kind) = decode_key(&mut message).ok()?;
@@ -76,13 +78,14 @@ pub(super) fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, u64, &[u8
     })
 }
 
-/// A message with these numbers in its first fields, and then bytes.
+/// Encodes a message with `numbers` in its first fields, followed by a bytes field with `part` unless that is empty.
 pub(super) fn encode(numbers: &[u64], part: &[u8]) -> Vec<u8> {
     let (mut message, mut field) = (Vec::new(), 1);
     for number in numbers {
         uint64::encode(field, number, &mut message);
         field += 1;
     }
+
     if !part.is_empty() {
         encode_key(field, WireType::LengthDelimited, &mut message);
         encode_varint(part.len().try_into().unwrap_or_default(), &mut message);

@@ -38,7 +38,8 @@ impl Directories {
         Ok(rest.filter(|rest| self.shared_point(rest).is_some()).unwrap_or(wal))
     }
 
-    /// Besides `db`, there may be a database that the leader has sent: `INDEX.snap.db`.
+    /// Finds the newest intact database that the log continues. Besides `db`, there may be one that the leader sent:
+    /// `INDEX.snap.db`.
     pub(super) fn shared_point(&self, wal: &Wal) -> Option<SharedPoint> {
         let mut files = entries(&self.snapshots).ok()?;
         files.retain(|path| path.ends_with("db") || path.to_string_lossy().ends_with(".snap.db"));
@@ -57,17 +58,20 @@ impl SharedPoint {
         wal.commit_after(self.applied, &configuration(&self.database), &copy.wal, learner)
     }
 
+    /// Returns the point where the log continues the database at `path`, if that is intact and has the same history.
     fn between(path: PathBuf, wal: &Wal) -> Option<Self> {
         let database = BoltDatabase::open(&path).ok()?;
         let index = database.index();
         if index == 0 || !(wal.continues..=wal.log.last).contains(&index) {
             return None;
         }
+
         // A database that has another term at this index, or does not list the log's owner, has another history.
         let (logged, recorded) = (wal.log.at(index), database.term().filter(|term| *term > 0));
         if logged.zip(recorded).is_some_and(|(logged, recorded)| logged.term != recorded) {
             return None;
         }
+
         let (id, _) = wal.owner?;
         let owner = database.members().into_iter().find(|member| member.id == id)?;
         let applied = LogPosition { index, ..logged.or_else(|| wal.log.at(index + 1))? };
@@ -75,7 +79,8 @@ impl SharedPoint {
     }
 }
 
-/// A snapshot file with the members and the cluster version of a database. Up to 3.5, etcd reads them from there.
+/// Encodes a raft snapshot file with the members and the cluster version of a database. Up to 3.5, etcd reads them from
+/// that file.
 #[expect(clippy::indexing_slicing, reason = "indexing a JSON object adds the missing key")]
 fn snapshot_of(database: &BoltDatabase, at: LogPosition) -> Vec<u8> {
     let mut root = json!({ "Path": "/" });
@@ -89,20 +94,24 @@ fn snapshot_of(database: &BoltDatabase, at: LogPosition) -> Vec<u8> {
         }
         node["Value"] = json!(String::from_utf8_lossy(&value));
     };
+
     set("0/version", database.get(b"cluster", b"clusterVersion"));
     for key in database.keys(b"members") {
         let id = String::from_utf8_lossy(&key);
         set(&format!("0/members/{id}/raftAttributes"), database.get(b"members", &key));
     }
+
     let mut metadata = encode(&[], &configuration(database));
     uint64::encode(2, &at.index, &mut metadata);
     uint64::encode(3, &at.term, &mut metadata);
+
     let mut snapshot = encode(&[], json!({ "Root": root }).to_string().as_bytes());
     bytes::encode(2, &metadata, &mut snapshot);
     encode(&[crc32c::crc32c(&snapshot).into()], &snapshot)
 }
 
-/// A `raftpb.ConfState` in which all members of a database vote: `--force-new-cluster` may overlook learners.
+/// Encodes a `raftpb.ConfState` in which all members of a database vote, because `--force-new-cluster` may overlook
+/// learners.
 fn configuration(database: &BoltDatabase) -> Vec<u8> {
     database.members().iter().flat_map(|member| encode(&[member.id.0], &[])).collect()
 }

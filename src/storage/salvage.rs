@@ -26,7 +26,7 @@ use crate::cluster::member::Role;
 use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, LogPosition};
 use crate::evidence::v2::Inspection;
 
-/// Runs etcd until standard input is closed, which also happens if this process dies.
+/// A shell script that runs etcd until standard input is closed, which also happens if this process dies.
 const UNTIL_CLOSED: &str = r#"exec 3<&0; "$@" & etcd=$!; { cat <&3; kill $etcd; } & wait $etcd"#;
 
 /// Flags for a single-member cluster on ephemeral ports, where no client or peer finds it.
@@ -66,6 +66,7 @@ pub(super) fn stopped(
     let (directories, found) = found.ok_or_else(|| {
         Finding::refusal(code::NOTHING_TO_RESTORE, format!("`{place}` has no etcd data"))
     })?;
+
     if found.disk.state == DiskState::Runs {
         return Err(Finding::refusal("E0341", format!("etcd runs on `{place}`")).help("stop it"));
     }
@@ -74,6 +75,7 @@ pub(super) fn stopped(
         return Err(Finding::refusal(code::NOTHING_TO_RESTORE, message)
             .help("take the data of another member"));
     }
+
     Ok((directories, found))
 }
 
@@ -88,12 +90,13 @@ pub(crate) fn possible_loss(found: &Inspection) -> Option<Finding> {
             "the log ends with an incomplete record, which is harmless only if a crash has torn it"
         }
     };
+
     let warning =
         Finding::warning(code::MAY_LOSE_WRITES, format!("writes after index {last} may be lost"));
     Some(warning.detail(evidence).detail("another member's data or a backup may have later writes"))
 }
 
-/// The line of etcd's log that most likely says why it has ended.
+/// Returns the line of etcd's log that most likely says why it has ended.
 pub(crate) fn cause_of_failure(log: &str) -> Option<&str> {
     let is_cause =
         |line: &&str| ["panic", "fatal", " C | "].iter().any(|marker| line.contains(marker));
@@ -109,20 +112,25 @@ impl Replay<'_> {
             let message = format!("`{}` already exists", file.display());
             return Err(Finding::refusal("E0004", message).help("name a new file"));
         }
+
         let unwritten = |error: io::Error| {
             Finding::error("E0003", format!("cannot write `{}`: {error}", file.display()))
         };
+
         if let Some(database) = directories.finished_database(disk).filter(|_| self.may_link) {
             symlink(database, file).map_err(unwritten)?;
             return Ok(found);
         }
+
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
         let work = TempDir::new_in(folder.unwrap_or(Path::new("."))).map_err(unwritten)?;
         let copy = Directories::create(work.path()).map_err(unwritten)?;
         let prepared = directories.copy_to(&copy, disk.flaw).map_err(unwritten)?;
+
         // Start to sync the copy now, so that the disk works while the log is prepared and etcd starts.
         let database = copy.snapshots.join("db");
         let early = File::open(&database).map(|opened| spawn_blocking(move || opened.sync_all()));
+
         // A removed member has no entry here, and could not elect itself leader with its own log.
         let own = disk.lists.iter().flatten().rfind(|member| member.id == disk.member);
         let replay = Replay { data_dir: work.path(), wal_dir: None, ..self };
@@ -133,16 +141,19 @@ impl Replay<'_> {
             Wal::commit_all(&directories.wal, &copy.wal, learner).map_err(unwritten)?;
             replay.apply_log(own).await?;
         }
+
         // Check the early sync too, because the kernel may report a failed write only once.
         if let Ok(early) = early {
             early.await.map_err(io::Error::other).and_then(|synced| synced).map_err(unwritten)?;
         }
+
         check_is_restorable(&BoltDatabase::open(&database).map_err(unwritten)?, self.data_dir)?;
         BoltDatabase::clear_alarms(&database).map_err(unwritten)?;
         // The digest must not vouch for damaged data. A restore that follows at once would only be slowed down.
         if disk.flaw.is_none() && !self.may_link {
             append_digest(&database).map_err(unwritten)?;
         }
+
         File::open(&database).and_then(|opened| opened.sync_all()).map_err(unwritten)?;
         fs::rename(&database, file).map_err(unwritten)?;
         Ok(found)
@@ -159,6 +170,7 @@ impl Replay<'_> {
                 return Ok(());
             }
         }
+
         let message =
             format!("`{}` applied the log, but did not shut down cleanly", self.etcd.display());
         Err(Finding::error("E0491", message)
@@ -173,6 +185,7 @@ impl Replay<'_> {
         };
         let log = NamedTempFile::new_in(data_dir).map_err(failed)?;
         let output = log.reopen().map_err(failed)?;
+
         let mut shell = Command::new("sh")
             .args(["-c", UNTIL_CLOSED, "sh"])
             .arg(etcd)
@@ -194,6 +207,7 @@ impl Replay<'_> {
             .spawn()
             .map_err(failed)?;
         let input = shell.stdin.take();
+
         loop {
             let logged = fs::read(&log).map_err(failed)?;
             let logged = String::from_utf8_lossy(&logged);
@@ -208,8 +222,10 @@ impl Replay<'_> {
             }
             sleep(Duration::from_millis(20)).await;
         }
+
         sleep(pause).await;
         drop(input);
+
         // etcd logs the signal before its last commit, and afterwards terminates itself with the same signal.
         // So both the message and the exit status are needed.
         let status = shell.wait().await.map_err(failed)?;
@@ -218,7 +234,8 @@ impl Replay<'_> {
             && String::from_utf8_lossy(&logged).contains("shutting down"))
     }
 
-    /// etcd writes its name and client URLs into the member list, so it must be given those of the member.
+    /// Returns the flags for the name, the client URLs and the quota. etcd writes its name and client URLs into the
+    /// member list, so it must be given those of the member.
     fn flags(&self, own: &ListedMember) -> [String; 3] {
         let urls = Some(own.client_urls.to_string()).filter(|urls| !urls.is_empty());
         [
@@ -230,7 +247,7 @@ impl Replay<'_> {
 }
 
 impl Directories {
-    /// The database, if it has applied the whole log and has no alarm to clear.
+    /// Returns the path of the database, if it has applied the whole log and has no alarm to clear.
     ///
     /// A database of etcd 3.4 records no term, and never qualifies: restoring it would keep its old member
     /// list.
@@ -262,6 +279,7 @@ impl Directories {
                 return Ok(Some(point));
             }
         }
+
         // A damaged database is not copied: etcd rebuilds it from the log.
         let files = entries(&self.snapshots)?;
         for path in files.iter().filter(|_| flaw != Some(Flaw::LostDatabase)) {

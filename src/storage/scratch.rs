@@ -15,10 +15,11 @@ use tempfile::TempDir;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 
-/// The most room that must stay free beside a copy. etcd may use the same disk, and stops when that is full.
+/// The upper limit of the space that must stay free beside a copy. etcd may use the same disk, and stops when that is
+/// full.
 const SPARE: u64 = 512 << 20;
 
-/// Waits for the end of its input, ends its process group, and deletes the folder.
+/// A shell script that waits for the end of its input, kills its process group, and deletes the directory.
 const CLEAN_UP: &str =
     r#"trap '' TERM HUP; read -r _; kill 0; rm -rf "$1" || { sleep 1; rm -rf "$1"; }"#;
 
@@ -26,11 +27,12 @@ const CLEAN_UP: &str =
 #[derive(Debug)]
 pub(crate) struct PrivateFolder {
     folder: TempDir,
-    /// Runs [`CLEAN_UP`]. Its input also ends if this process is killed. Absent in a container without a shell.
+    /// The process that runs [`CLEAN_UP`]. Its input also ends if this process is killed. Absent in a container without
+    /// a shell.
     cleaner: Option<Child>,
 }
 
-/// A file without a name, for a copy of this size. The system deletes it when it is closed.
+/// Creates an unnamed file on a disk with space for `size`. The system deletes the file when it is closed.
 pub(crate) fn unlinked_file(size: Size) -> Result<File, Finding> {
     with_room(size, |folder| tempfile::tempfile_in(folder))
 }
@@ -44,12 +46,14 @@ impl PrivateFolder {
         // The cleaner starts first, so that the folder never exists without it.
         let name = format!(".etcdplan-{:016x}", RandomState::new().hash_one(parent));
         let parent = absolute(parent)?;
+
         let mut cleaner = Command::new("/bin/sh");
         cleaner.args(["-c", CLEAN_UP, "sh"]).arg(parent.join(&name));
         // Our environment may hold a password.
         cleaner.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
         // The cleaner gets its own process group, so that Ctrl-C does not reach it.
         cleaner.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+
         let (cleaner, mut builder) = (cleaner.spawn().ok(), tempfile::Builder::new());
         builder.prefix(&name).rand_bytes(0).permissions(fs::Permissions::from_mode(0o700));
         Ok(Self { folder: builder.tempdir_in(parent)?, cleaner })
@@ -75,12 +79,14 @@ impl Drop for PrivateFolder {
     }
 }
 
-/// Creates something in `TMPDIR`, or else in the first usual folder that has room. `/tmp` is often in memory.
+/// Calls `create` in a temporary directory with enough free space: `TMPDIR` if set, or else `/var/tmp` or `/tmp`.
+/// `/tmp` comes last, because it is often in memory.
 fn with_room<T>(Size(size): Size, create: impl Fn(&Path) -> io::Result<T>) -> Result<T, Finding> {
     let folders = match env::var_os("TMPDIR").filter(|folder| !folder.is_empty()) {
         Some(folder) => vec![PathBuf::from(folder)],
         None => vec!["/var/tmp".into(), "/tmp".into()],
     };
+
     let needed = Size(size.saturating_add(size.min(SPARE)));
     let mut reasons = Vec::new();
     for folder in folders {
@@ -97,6 +103,7 @@ fn with_room<T>(Size(size): Size, create: impl Fn(&Path) -> io::Result<T>) -> Re
             Err(error) => reasons.push(format!("`{}`: {error}", folder.display())),
         }
     }
+
     Err(Finding::error(
         "E0701",
         format!("no temporary directory has {needed} free for a copy of the database"),

@@ -33,6 +33,7 @@ impl UnpackedBackup {
         let path: &Path = if path.is_dir() { &sole_snapshot(path)? } else { path };
         let source = path.to_owned();
         let Some(format) = detect_format(path)? else { return Ok(Self { source, copy: None }) };
+
         // Unpack beside the backup, whose disk is the most likely to have room. `/tmp` is often in memory.
         let whole = absolute(path).map_err(unreadable(path))?;
         let mut copy = unpack(path, format, whole.parent().unwrap_or(&whole));
@@ -41,11 +42,12 @@ impl UnpackedBackup {
         {
             copy = unpack(path, format, &folder);
         }
+
         let copy = copy.map_err(|error| error.finding(path, format))?;
         Ok(Self { source, copy: Some(copy) })
     }
 
-    /// The database: the file itself if it is not packed.
+    /// Returns the path of the plain database: the unpacked copy, or the source file if it was not packed.
     pub(crate) fn path(&self) -> &Path {
         self.copy.as_ref().map_or(&self.source, |copy| &copy.path)
     }
@@ -55,7 +57,7 @@ impl UnpackedBackup {
         &self.source
     }
 
-    /// The format that it was packed with.
+    /// Returns the name of the format that the backup was packed with, if any.
     pub(crate) fn format(&self) -> Option<String> {
         self.copy.as_ref().map(|copy| copy.format.to_string())
     }
@@ -78,6 +80,7 @@ fn sole_snapshot(directory: &Path) -> Result<PathBuf, Finding> {
     databases.retain(|path| {
         path.is_file() && BoltDatabase::open(path).is_ok_and(|it| has_key_bucket(&it))
     });
+
     if snapshot.is_file() && databases.iter().all(|path| *path == snapshot) {
         return Ok(snapshot);
     }
@@ -101,11 +104,13 @@ fn unpack(path: &Path, format: ArchiveFormat, folder: &Path) -> Result<UnpackedC
     if !format.is_built_in() {
         return Err(UnpackError::Unsupported);
     }
+
     let folder = fs::create_dir_all(folder).and_then(|()| PrivateFolder::new_in(folder));
     let folder = folder.map_err(UnpackError::Write)?;
     let path = folder.path().join("db");
     let mut options = File::options();
     let copy = options.read(true).write(true).create_new(true).mode(0o600).open(&path);
+
     format.unpack(file, &mut copy.map_err(UnpackError::Write)?)?;
     Ok(UnpackedCopy { format, path, _folder: folder })
 }

@@ -17,7 +17,7 @@ pub(super) enum V2Write {
     Delete { name: String, is_recursive: bool },
 }
 
-/// The fields of `etcdserverpb.Request`.
+/// The field numbers of `etcdserverpb.Request`.
 const METHOD: u32 = 2;
 const PATH: u32 = 3;
 const DIR: u32 = 5;
@@ -31,6 +31,7 @@ impl V2Write {
         let path = path.trim_matches('/');
         let top = path.split('/').next()?;
         let is_certain = part(request, PREV_VALUE).is_empty() && number(request, PREV_INDEX) == 0;
+
         match part(request, METHOD) {
             b"PUT" if top == path && number(request, DIR) == 0 => Some(Self::Set(top.to_owned())),
             b"PUT" | b"POST" => Some(Self::Set(format!("{top}/"))),
@@ -55,7 +56,7 @@ impl V2Write {
     }
 }
 
-/// The top level in the store of a raft snapshot.
+/// Returns the top-level names of the clients' keys in the v2 store of a raft snapshot.
 pub(super) fn in_store(store: &Value) -> TopLevel {
     let nodes = store.pointer("/Root/Children/1/Children").and_then(Value::as_object);
     let name = |(name, node): (&String, &Value)| {

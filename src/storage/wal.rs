@@ -23,11 +23,11 @@ pub(super) struct Wal {
     /// The member and cluster that the log belongs to.
     pub(super) owner: Option<(MemberId, ClusterId)>,
     pub(super) log: Log,
-    /// The log has every entry after this index.
+    /// The index after which the log has every entry.
     pub(super) continues: u64,
-    /// The snapshots that it relies on, the newest last.
+    /// The positions of the raft snapshots that the log records, newest last.
     pub(super) snapshots: Vec<LogPosition>,
-    /// How its entries change the member list, by their index.
+    /// The changes to the member list, by the index of their entry.
     pub(super) changes: BTreeMap<u64, ConfChange>,
     pub(super) v2_writes: BTreeMap<u64, V2Write>,
     pub(super) is_damaged: bool,
@@ -48,7 +48,7 @@ type PassOn<'a> = dyn FnMut(u64, &[u8]) -> io::Result<()> + 'a;
 /// The buffer size. A segment has 64 MB, so it is read and written in parts.
 const BUFFER: usize = 1 << 16;
 
-/// The search for records behind the last intact one skips blocks of so many zeros.
+/// The size of the all-zero blocks that are skipped in the search for records after the last intact one.
 const UNWRITTEN: usize = 1 << 20;
 
 /// The kinds of records (`wal.go`).
@@ -72,7 +72,8 @@ impl Wal {
         wal
     }
 
-    /// The log from the segment that has the entry after `applied`, if damage has ended the reading before it.
+    /// Reads the log again from the segment with the entry after `applied`. Returns `None` unless damage stopped the
+    /// first reading before that segment.
     pub(super) fn after_damage(&self, applied: u64) -> io::Result<Option<Self>> {
         let unread = self.log.last + 1..=applied.saturating_add(1);
         let next = self.segments.iter().rposition(|path| unread.contains(&first_index(path)));
@@ -81,7 +82,7 @@ impl Wal {
         Ok(rest.map(|rest| Self { is_damaged: true, ..rest }))
     }
 
-    /// The snapshots that etcd may start from, the newest first.
+    /// Returns the snapshots that etcd may start from, the newest first.
     pub(super) fn committed_snapshots(&self) -> impl Iterator<Item = LogPosition> {
         let newest_first = self.snapshots.iter().rev().copied();
         newest_first.filter(|snapshot| (1..=self.log.committed).contains(&snapshot.index))
@@ -92,7 +93,7 @@ impl Wal {
         self.continues <= index && self.segments.iter().any(|path| first_index(path) <= index)
     }
 
-    /// Like `read`, but also passes each record on.
+    /// Reads these segments, and passes each intact record to `pass_on`.
     fn read_records(segments: &[PathBuf], pass_on: &mut PassOn<'_>) -> io::Result<Self> {
         let mut wal = Self { segments: segments.to_vec(), ..Self::default() };
         for segment in segments {
@@ -104,10 +105,12 @@ impl Wal {
                 return Ok(wal);
             }
         }
+
         // An early end of any other segment breaks the chain of checksums.
         if let Some(last) = segments.last() {
             let (mut file, mut remainder) = (File::open(last)?, Vec::new());
             file.seek(SeekFrom::Start(wal.end.try_into().map_err(io::Error::other)?))?;
+
             // Zeros may be a hole, with intact records behind it.
             let (zeros, mut part) = (vec![0; UNWRITTEN], Vec::new());
             while file
@@ -121,13 +124,15 @@ impl Wal {
                 }
                 part.clear();
             }
+
             wal.has_remainder = !remainder.is_empty();
             wal.is_damaged = wal.has_remainder && was_synced(&remainder);
         }
         Ok(wal)
     }
 
-    /// Whether the segment is intact. A write torn by a power failure is harmless: it was never acknowledged.
+    /// Reads one segment, and returns whether it is intact. A write torn by a power failure is harmless: it was never
+    /// acknowledged.
     fn read_segment(
         &mut self,
         mut segment: impl Read,
@@ -140,6 +145,7 @@ impl Wal {
             if !fill(&mut segment, &mut head)? {
                 return Ok(true);
             }
+
             let (length, padding) = lengths(head);
             // Segments are preallocated, so a zero length marks the end.
             if length == 0 {
@@ -149,14 +155,17 @@ impl Wal {
             if length > size {
                 return Ok(false);
             }
+
             let (begin, mut frame) = (self.end + head.len(), vec![0; length + padding]);
             if !fill(&mut segment, &mut frame)? {
                 return Ok(true);
             }
+
             let record = frame.get(..length).unwrap_or_default();
             if !self.take(record) {
                 return Ok(is_torn(&frame, begin));
             }
+
             pass_on(number(record, 1), part(record, 3))?;
             self.end = begin + frame.len();
         }
@@ -172,10 +181,12 @@ impl Wal {
             self.checksum = recorded;
             return is_next;
         }
+
         if crc32c::crc32c_append(self.checksum, data) != recorded {
             return false;
         }
         self.checksum = recorded;
+
         match kind {
             METADATA => self.owner = Some((MemberId(number(data, 1)), ClusterId(number(data, 2)))),
             ENTRY => self.append(data),
@@ -206,18 +217,21 @@ impl Wal {
             self.continues = index.saturating_sub(1);
             self.log.terms.clear();
         }
+
         drop_from(&mut self.log.terms, index);
         drop_from(&mut self.changes, index);
         if self.log.at(index).is_none_or(|before| before.term != term) {
             self.log.terms.insert(index, term);
         }
         self.log.last = index;
+
         let (kind, data) = (number(entry, 1), part(entry, 4));
         if self.log.beginning.is_none_or(|(first, _)| index <= first) {
             let is_first_request =
                 kind != ConfChange::KIND && !data.is_empty() && self.log.terms.contains_key(&1);
             self.log.beginning = is_first_request.then(|| (index, crc32c::crc32c(data)));
         }
+
         drop_from(&mut self.v2_writes, index);
         self.v2_writes.extend(V2Write::read(data).map(|write| (index, write)));
         let change = ConfChange::read(kind, data);
@@ -225,14 +239,15 @@ impl Wal {
     }
 }
 
-/// Few entries replace another, and `split_off` allocates even if it takes nothing.
+/// Removes the entries from `index` on. It checks first, because there are rarely any, and `split_off` allocates even
+/// then.
 fn drop_from<T>(entries: &mut BTreeMap<u64, T>, index: u64) {
     if entries.last_key_value().is_some_and(|(last, _)| *last >= index) {
         entries.split_off(&index);
     }
 }
 
-/// Whether there were enough bytes left to fill the buffer.
+/// Fills the buffer. Returns `false` if too few bytes are left.
 fn fill(segment: &mut impl Read, buffer: &mut [u8]) -> io::Result<bool> {
     match segment.read_exact(buffer) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
@@ -240,7 +255,7 @@ fn fill(segment: &mut impl Read, buffer: &mut [u8]) -> io::Result<bool> {
     }
 }
 
-/// The segments of a log, in order. Their names are fixed-width numbers, so they sort correctly.
+/// Returns the segments of a log, in order. Their names are fixed-width numbers, so they sort correctly.
 pub(crate) fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut segments = entries(dir)?;
     segments.retain(|path| path.extension().is_some_and(|ending| ending == "wal"));
@@ -248,14 +263,14 @@ pub(crate) fn segments(dir: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(segments)
 }
 
-/// The index at which a segment begins, from its name: `SEQUENCE-INDEX.wal`.
+/// Returns the index at which a segment begins, from its name: `SEQUENCE-INDEX.wal`.
 pub(crate) fn first_index(segment: &Path) -> u64 {
     let name = segment.file_stem().and_then(|name| name.to_str()?.split_once('-'));
     name.and_then(|(_, index)| u64::from_str_radix(index, 16).ok()).unwrap_or_default()
 }
 
-/// The length of a record and of its padding. The padding length is in the top byte, if the highest bit is
-/// set (`decodeFrameSize`).
+/// Decodes the lengths of a record and of its padding. The padding length is in the top byte, if the highest bit is set
+/// (`decodeFrameSize`).
 fn lengths(head: [u8; 8]) -> (usize, usize) {
     let head = u64::from_le_bytes(head);
     let padding = if head >> 63 == 1 { head >> 56 & 7 } else { 0 };
@@ -285,11 +300,13 @@ fn was_synced(remainder: &[u8]) -> bool {
             rest = frame.get(length..)?.get(padding..)?;
             frame.get(..length)
         };
+
         let entry = next().filter(|record| number(record, 1) == ENTRY)?;
         let state = next().filter(|record| number(record, 1) == STATE)?;
         let mut wal = Wal { checksum: number(entry, 2).try_into().ok()?, ..Wal::default() };
         Some(wal.take(state) && wal.take(next()?))
     };
+
     // Records begin at multiples of eight bytes.
     (0..remainder.len()).step_by(8).any(|at| remainder.get(at..).and_then(is_proof) == Some(true))
 }

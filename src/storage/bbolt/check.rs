@@ -52,6 +52,7 @@ impl BoltDatabase {
                 taken.insert(list.number(at, 8)?).then_some(())?;
             }
         }
+
         let mut level = vec![(self.root, Expected::root(Content::Buckets))];
         while !level.is_empty() {
             level.sort_unstable_by_key(|(number, _)| *number);
@@ -62,7 +63,8 @@ impl BoltDatabase {
         Some(())
     }
 
-    /// Reads a page, unless it has another id, or a part of it is `taken`. That also ends a cycle.
+    /// Reads a page and adds it to `taken`. Returns `None` if it has the wrong id or overlaps a taken page, which also
+    /// ends a cycle.
     fn take(&self, number: u64, taken: &mut BTreeSet<u64>) -> Option<BoltPage> {
         let page = self.page(number).filter(|page| page.number(0, 8) == Some(number))?;
         (number..=number + page.number(12, 4)?).all(|part| taken.insert(part)).then_some(page)
@@ -74,13 +76,14 @@ impl Expected {
         Self { content, from: None, until: None }
     }
 
-    /// `None`: the page is damaged. Otherwise, the pages that it points to are added to `below`.
+    /// Checks a page, and adds the pages that it points to to `below`. Returns `None` if the page is damaged.
     fn check(self, page: &BoltPage, below: &mut Vec<(u64, Self)>) -> Option<()> {
         let entries = page.entry_list();
         let keys = || entries.iter().map(|(key, _)| *key);
         let is_in_order = keys().chain(self.until.as_deref()).is_sorted_by(|key, next| key < next)
             && keys().next().is_none_or(|key| !key.is_empty() && self.from.as_deref() <= Some(key));
         (is_in_order && page.number(10, 2) == entries.len().try_into().ok()).then_some(())?;
+
         if page.number(8, 2)? == BRANCH && !entries.is_empty() {
             let mut until = self.until;
             for (key, child) in entries.into_iter().rev() {
@@ -90,6 +93,7 @@ impl Expected {
             }
             return Some(());
         }
+
         (page.number(8, 2)? == LEAF).then_some(())?;
         for ((key, place), at) in entries.into_iter().zip((HEAD..).step_by(16)) {
             let (value, is_bucket) = (page.bytes.get(place.clone())?, page.number(at, 4)? & 1 == 1);

@@ -9,15 +9,16 @@ use std::collections::BTreeMap;
 
 use crate::evidence::keyspace::{NamedUsage, Usage, password_in};
 
-/// How many prefixes are held in memory, and how many of them are reported.
+/// The maximum number of prefixes in memory. Only `MOST_LISTED` of them are reported.
 const MOST_HELD: usize = 20_000;
 const MOST_LISTED: usize = 200;
 
-/// The limits of a prefix, in segments and in bytes.
+/// The maximum length of a prefix in segments. `LONGEST` is the limit in bytes.
 const DEEPEST: usize = 8;
 const LONGEST: usize = 200;
 
-/// About what etcd stores for a revision besides its name and value. It lets many tiny keys count as heavy.
+/// The approximate bytes that etcd stores for a revision besides its key and value. This lets many tiny keys count as
+/// heavy.
 const OVERHEAD: u64 = 50;
 
 #[derive(Default)]
@@ -41,7 +42,7 @@ enum Growth {
 #[derive(Default)]
 struct Node {
     usage: Usage,
-    /// By the segment that each adds.
+    /// The longer prefixes, by the segment that each adds.
     children: BTreeMap<Box<[u8]>, Node>,
 }
 
@@ -49,6 +50,7 @@ impl PrefixTree {
     pub(super) fn add(&mut self, key: &[u8], usage: Usage) {
         let mut node = &mut self.root;
         node.usage += usage;
+
         for segment in segments(key) {
             if !node.children.contains_key(segment) && self.growth != Growth::Fixed {
                 node.children.insert(segment.into(), Node::default());
@@ -58,6 +60,7 @@ impl PrefixTree {
             child.usage += usage;
             node = child;
         }
+
         if self.held > MOST_HELD {
             self.keep_heaviest(MOST_HELD / 2);
             self.growth = Growth::Pruned;
@@ -72,17 +75,18 @@ impl PrefixTree {
         self.growth != Growth::Pruned
     }
 
-    /// The prefixes to report, without their sums.
+    /// Keeps only the prefixes to report, and resets their sums for a second pass.
     pub(super) fn into_chosen(mut self) -> Self {
         self.keep_heaviest(MOST_LISTED);
         self.root.clear();
         Self { growth: Growth::Fixed, ..self }
     }
 
-    /// The prefixes to report, sorted by name.
+    /// Returns the prefixes to report, sorted by name.
     pub(super) fn heaviest(&self) -> Vec<NamedUsage> {
         let mut all = Vec::new();
         self.root.list(&[], &mut all);
+
         // The sort is stable, so a prefix stays before the longer ones of the same weight.
         all.sort_by_key(|(_, usage)| Reverse(weight(*usage)));
         all.truncate(MOST_LISTED);
@@ -117,7 +121,7 @@ impl Node {
         }
     }
 
-    /// Returns how many prefixes are left below this one.
+    /// Drops the prefixes that weigh at most `too_light`, and returns how many are left below this one.
     fn keep_above(&mut self, too_light: u64) -> usize {
         self.children.retain(|_, child| weight(child.usage) > too_light);
         self.children.values_mut().map(|child| 1 + child.keep_above(too_light)).sum()
@@ -133,16 +137,20 @@ const fn weight(usage: Usage) -> u64 {
     usage.bytes() + OVERHEAD * (usage.keys + usage.history_revisions)
 }
 
-/// The parts of a key that end a prefix. Where a part ends depends only on the bytes up to there, so that all keys
-/// with a prefix count for it. But no prefix reaches into a password, where it could not be recognized as one.
+/// Splits a key into the segments of its prefixes.
+///
+/// Where a segment ends depends only on the bytes up to there, so that all keys with a prefix count for it. No prefix
+/// reaches into a password, because a partial password could not be recognized.
 fn segments(key: &[u8]) -> impl Iterator<Item = &[u8]> {
     let end = password_in(key).map_or(LONGEST, |password| password.start.min(LONGEST));
     let key = key.get(..end).unwrap_or(key);
+
     // In a key that is no path, such as `session:42`, other punctuation ends the first part too.
     let separators: &[u8] = if key.starts_with(b"/") { b"/" } else { b"/:.-_|#" };
     let is_separator = |byte: &u8| separators.contains(byte);
     let first = key.iter().skip(1).position(is_separator).map(|at| at + 2);
     let (first, rest) = key.split_at(first.unwrap_or_default());
+
     let parts = [first].into_iter().filter(|first| !first.is_empty());
     let folders = rest.split_inclusive(|byte| *byte == b'/').filter(|part| part.ends_with(b"/"));
     parts.chain(folders).take(DEEPEST)

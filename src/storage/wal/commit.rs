@@ -27,6 +27,7 @@ impl Wal {
         let has_database = database.exists();
         let applied =
             BoltDatabase::open(&database).map(|opened| opened.index()).unwrap_or_default();
+
         let (mut copy, mut checksum) = (new_log(new)?, 0);
         let wal = Self::read_records(&segments(dir)?, &mut |kind, data| {
             let is_left_out = kind == SNAPSHOT && number(data, 1) > 0 && !has_database;
@@ -36,6 +37,7 @@ impl Wal {
             let short = if kind == ENTRY { shortened(data, applied) } else { None };
             copy.write_all(&record(&mut checksum, kind, short.as_deref().unwrap_or(data)))
         })?;
+
         copy.write_all(&wal.commit_records(checksum, learner.map(ConfChange::promotion)))?;
         copy.flush()
     }
@@ -55,6 +57,7 @@ impl Wal {
         let mut write = |kind, data: &[u8]| copy.write_all(&record(&mut checksum, kind, data));
         let LogPosition { term, index: applied } = point;
         write(SNAPSHOT, &encode(&[applied, term], configuration))?;
+
         let mut last = applied;
         Self::read_records(&self.segments, &mut |kind, data| match kind {
             METADATA => write(kind, data),
@@ -67,6 +70,7 @@ impl Wal {
             }
             _ => Ok(()),
         })?;
+
         copy.write_all(&self.commit_records(checksum, learner.map(ConfChange::promotion)))?;
         copy.flush()
     }
@@ -80,12 +84,14 @@ impl Wal {
         let last = segments(dir)?.pop().filter(|_| !wal.is_damaged);
         let mut file =
             File::options().append(true).open(last.ok_or(io::ErrorKind::InvalidData)?)?;
+
         // After the last intact record comes preallocated space or a torn write. Cut it off.
         file.set_len(wal.end.try_into().map_err(io::Error::other)?)?;
         file.write_all(&wal.commit_records(wal.checksum, changes))?;
         file.sync_all()
     }
 
+    /// Encodes the records that append `changes` to this log and mark every entry as committed.
     fn commit_records(
         &self,
         mut checksum: u32,
@@ -98,6 +104,7 @@ impl Wal {
             let entry = encode(&[ConfChange::KIND, term, last], &change);
             records.extend(record(&mut checksum, ENTRY, &entry));
         }
+
         records.extend(record(&mut checksum, STATE, &encode(&[term, self.vote, last], &[])));
         records
     }
@@ -110,7 +117,7 @@ fn new_log(dir: &Path) -> io::Result<BufWriter<File>> {
     Ok(BufWriter::with_capacity(BUFFER, file))
 }
 
-/// A short replacement for an entry that writes v3 keys, if the database already has that write.
+/// Returns a short replacement for an entry that writes v3 keys, if the database already has that write.
 ///
 /// etcd skips such entries (`applyEntryNormal`), but first reads all of them into memory, and together they can
 /// be as large as the database. The replacement is a read and not an empty entry, because a leader renews all
@@ -121,6 +128,7 @@ fn shortened(entry: &[u8], applied: u64) -> Option<Vec<u8>> {
     const TXN: u32 = 6;
     const HEADER: u32 = 100;
     const EMPTY_RANGE_AND_HEADER: [u8; 5] = [0x1a, 0, 0xa2, 0x06, 0];
+
     let [kind, term, index] = [1, 2, 3].map(|field| number(entry, field));
     let has = |field| parts(part(entry, 4), field).next().is_some();
     let is_in_database = kind == 0 && index <= applied && has(HEADER) && (has(PUT) || has(TXN));
