@@ -47,26 +47,26 @@ pub use crate::etcd::keys::{Keys, WriteError};
 pub use host_operations::{HostOperations, OnCopy};
 use journal::Fact;
 
-/// Everything that a run needs.
+/// The interface through which a run reaches the cluster, the hosts and its journal.
 pub trait Backend {
-    /// The cluster.
+    /// The type of the cluster's client.
     type Etcd: Etcd;
-    /// The hosts of its members.
+    /// The type that operates on the members' hosts.
     type Hosts: HostOperations;
 
-    /// The cluster.
+    /// Returns the cluster's client.
     fn etcd(&self) -> &Arc<Self::Etcd>;
 
-    /// The hosts of its members.
+    /// Returns the interface to the members' hosts.
     fn hosts(&self) -> &Self::Hosts;
 
-    /// How often Ctrl-C was pressed.
+    /// Returns a channel with the number of times that Ctrl-C was pressed.
     fn interrupts(&self) -> &watch::Receiver<u32>;
 
     /// Writes to the plan's journal. The entry is on disk when this returns.
     fn write_journal(&mut self, line: JournalLine<'_>) -> Result<(), Finding>;
 
-    /// When an earlier run on this machine has finished the plan, if its journal says so.
+    /// Returns the time at which an earlier run on this machine finished the plan, if the journal records that.
     fn finished_at(&self) -> Option<&str>;
 
     /// When earlier runs of the plan on this machine first stopped each member, in seconds since 1970.
@@ -84,7 +84,7 @@ pub enum JournalLine<'a> {
     Remark(&'a str),
 }
 
-/// Time.
+/// The source of time, which the simulation replaces.
 pub trait Clock {
     /// The time since some fixed moment.
     fn now(&self) -> Duration;
@@ -92,7 +92,7 @@ pub trait Clock {
     /// The date and time: UTC, RFC 3339, whole seconds.
     fn date(&self) -> String;
 
-    /// Waits.
+    /// Waits for `span`.
     fn sleep(&self, span: Duration) -> impl Future<Output = ()>;
 }
 
@@ -103,38 +103,40 @@ pub trait Etcd: Clock + Sized {
     /// The lock on this machine, which is released when it is dropped.
     type LocalLock;
 
-    /// A client that also asks at these URLs, and knows these members, which may be unable to list themselves.
+    /// Returns a client that also tries the URLs in `more`, and already knows the members of `lost`. A lost cluster may
+    /// be unable to list its members.
     fn for_lost_cluster(&self, lost: &Observation, more: &Urls) -> Result<Self, Finding>;
 
-    /// Asks all members once.
+    /// Queries all members once, and returns the observation.
     fn ask_members(&self) -> impl Future<Output = Result<Observation, Vec<Finding>>>;
 
-    /// Observes the cluster. A record that waits on this machine counts as written.
+    /// Observes the cluster. A record of the last apply that is deferred on this machine counts as written.
     fn look(&self) -> impl Future<Output = Result<Observation, Vec<Finding>>> {
         Box::pin(async {
             Ok(keys::last_apply::with_deferred(self, self.ask_members().await?).await)
         })
     }
 
-    /// What the members reported about their databases in the last observation.
+    /// Returns what the members reported about their databases in the last observation.
     fn databases(&self) -> Databases;
 
-    /// The counters of a member's process in the last observation.
+    /// Returns the counters of a member's process in the last observation.
     fn process_counters(&self, member: MemberId) -> ProcessCounters;
 
-    /// The pairs of followers that could not reach each other in the last observation.
+    /// Returns the pairs of followers that could not reach each other in the last observation.
     fn broken_links(&self) -> Vec<BrokenLink>;
 
-    /// The size of a member's database file now, and how much of it is in use.
+    /// Returns the size of a member's database file now, and how much of it is in use.
     fn database_sizes(&self, member: &LiveMember) -> impl Future<Output = Option<(Size, Size)>>;
 
-    /// Returns a warning once a backup keeps its member from reusing too much of its room. Never returns otherwise.
+    /// Watches the source member of a backup, and returns a warning once the backup keeps that member from reusing too
+    /// much of its database space. Never returns otherwise.
     fn room_runs_out(&self, live: &Observation) -> impl Future<Output = Finding>;
 
-    /// The revision of the member at an endpoint.
+    /// Returns the revision of the member at an endpoint.
     fn revision(&self, endpoint: &Url) -> impl Future<Output = Option<u64>>;
 
-    /// How many keys the member at an endpoint has.
+    /// Returns how many keys the member at an endpoint has.
     fn count_keys(&self, endpoint: &Url) -> impl Future<Output = Option<u64>>;
 
     /// Compares the members' data as far as that is cheap.
@@ -143,7 +145,7 @@ pub trait Etcd: Clock + Sized {
     /// Compares the hashes of the members' data.
     fn verify(&self, live: &Observation) -> impl Future<Output = Verification>;
 
-    /// The members' certificates. With the time that the last observation `took`, recent handshakes are reused.
+    /// Returns the members' certificates. With the time that the last observation `took`, recent handshakes are reused.
     fn certificates(
         &self,
         live: &Observation,
@@ -151,23 +153,23 @@ pub trait Etcd: Clock + Sized {
         took: Duration,
     ) -> impl Future<Output = Certificates>;
 
-    /// The members' certificates, from new handshakes.
+    /// Returns the members' certificates, from new handshakes.
     fn fresh_certificates(
         &self,
         live: &Observation,
         topology: &Topology,
     ) -> impl Future<Output = Certificates>;
 
-    /// What an upgrade to this version depends on.
+    /// Checks which etcd features the cluster uses, as far as they affect an upgrade to `to`.
     fn features(&self, live: &Observation, to: Version) -> impl Future<Output = Features>;
 
     /// Which members have keys of the v2 API.
     fn v2_keys(&self, live: &Observation) -> impl Future<Output = Vec<V2KeysReport>>;
 
-    /// The former members whose CORRUPT alarm is still active.
+    /// Returns the former members whose CORRUPT alarm is still active.
     fn removed_corrupt(&self, live: &Observation) -> impl Future<Output = BTreeSet<MemberId>>;
 
-    /// etcd's refusal, if the user lacks the role `root`.
+    /// Returns etcd's error message if the user lacks the `root` role.
     fn denies_root(&self) -> impl Future<Output = Option<String>>;
 
     /// Whether any member is defragmenting.
@@ -182,25 +184,27 @@ pub trait Etcd: Clock + Sized {
     /// Whether a member of the last observation will count as silent if it sends nothing for a little longer.
     fn awaits_silence(&self) -> bool;
 
-    /// The silence that the last observation of a lost cluster rests on.
+    /// Returns the traffic counters which proved, in the last observation, that the survivors receive nothing from any
+    /// peer.
     fn silence(&self) -> Silence;
 
-    /// Continues the silence that an earlier command has seen, so that nobody waits for it again.
+    /// Takes over the traffic counters of an earlier command, so that this command need not wait again to prove
+    /// silence.
     fn continue_silence(&self, earlier: &Silence);
 
     /// Whether something accepts connections at a URL.
     fn accepts_connections(&self, url: &Url) -> impl Future<Output = bool>;
 
-    /// The addresses of a host name.
+    /// Returns the addresses of a host name.
     fn resolve(&self, name: &str) -> impl Future<Output = Option<BTreeSet<String>>>;
 
-    /// The cluster id of the process at a peer URL.
+    /// Returns the cluster id of the process at a peer URL.
     fn cluster_at_peer_url(&self, url: &Url) -> impl Future<Output = Option<ClusterId>>;
 
     /// Waits briefly for a member that was just started.
     fn wait_for_start(&self, client_urls: &Urls) -> impl Future<Output = ()>;
 
-    /// Whether a client URL answers within this time, and the round trips of a new connection.
+    /// Checks whether a client URL answers within `limit` plus the round trips of a new connection.
     fn contact(&self, url: &Url, limit: Duration) -> impl Future<Output = Contact>;
 
     /// Whether the cluster lists this member as a learner now. Unlike an observation, this does not wait for that member.
@@ -212,7 +216,8 @@ pub trait Etcd: Clock + Sized {
     /// Waits until the leader has ended a downgrade to this version, and returns whether it has.
     fn wait_for_end_of_downgrade(&self, to: Version) -> impl Future<Output = bool>;
 
-    /// Sends the call for an action to the members in `live`. After *not yet* it may still take effect.
+    /// Sends the API call for an action to the members in `live`. After a *not yet* error, the call may still take
+    /// effect.
     fn call(
         &self,
         action: &Action,
@@ -237,7 +242,7 @@ pub trait Etcd: Clock + Sized {
     /// Writes a key, unless this client has taken the lock and lost it. The error is etcd's message.
     fn write_key(&self, key: &str, value: &str) -> impl Future<Output = Result<(), String>>;
 
-    /// Deletes a key, on the same condition. The error is etcd's message.
+    /// Deletes a key, unless this client has taken the lock and lost it. The error is etcd's message.
     fn delete_key(&self, key: &str) -> impl Future<Output = Result<(), String>>;
 
     /// Writes a key's current value again, through the member at this endpoint and no other. It never changes the value.
@@ -247,13 +252,14 @@ pub trait Etcd: Clock + Sized {
         key: &str,
     ) -> impl Future<Output = Result<(), WriteError>>;
 
-    /// The writes that wait on this machine for a cluster.
+    /// Reads the JSON of a cluster's deferred writes from this machine.
     fn read_deferred(&self, cluster: ClusterId) -> Option<String>;
 
-    /// Replaces or deletes them. The change is on disk when this returns.
+    /// Replaces a cluster's deferred writes, or deletes them if `text` is `None`. The change is on disk when this
+    /// returns.
     fn write_deferred(&self, cluster: ClusterId, text: Option<&str>) -> Result<(), Finding>;
 
-    /// Who runs this command, and where.
+    /// Returns the name by which this run identifies itself: who runs the command, and where.
     fn holder(&self) -> String;
 
     /// Who holds the cluster's lock.
@@ -283,13 +289,13 @@ pub enum Call<'a> {
     Disarm(AlarmKind),
     /// Enables the downgrade to this version.
     EnableDowngrade(Version),
-    /// Calls off a downgrade.
+    /// Cancels a downgrade.
     CancelDowngrade,
 }
 
 /// The lock of a cluster. It renews itself at the members of the last observation, and expires when it is dropped.
 pub trait Lease {
-    /// How long ago the last renewal was sent that etcd has confirmed.
+    /// Returns the time since the last renewal that etcd confirmed was sent.
     fn age(&self) -> Duration;
 
     /// Releases the lock.

@@ -21,7 +21,7 @@ use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
-/// Takes the progress of a copy.
+/// A callback that receives the progress of a data copy.
 pub type OnCopy<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 
 /// The members' hosts, through the driver that the topology file names.
@@ -29,8 +29,8 @@ pub trait HostOperations {
     /// Begins to log in to the hosts of the file, which are about to be read.
     fn log_in_ahead(&self) -> impl Future<Output = ()>;
 
-    /// The facts of the hosts of all live members and all entries, also about their `recorded` settings.
-    /// `None`: this driver does not probe hosts.
+    /// Probes the hosts of all live members and all entries, including their `recorded` settings. Returns `None` if
+    /// this driver does not probe hosts.
     fn facts(
         &self,
         live: &Observation,
@@ -40,7 +40,7 @@ pub trait HostOperations {
     /// The settings of a job's member, if it runs on this machine.
     fn local_settings(&self, job: &Job) -> Option<HostSettings>;
 
-    /// The originals that a start will keep on its host. Empty if the driver keeps none.
+    /// Returns the original setting values that a start will save on its host. Empty if the driver saves none.
     fn originals(&self, start: &Job) -> StartOriginals;
 
     /// Deletes the originals on a job's host that no revert needs any more.
@@ -55,16 +55,17 @@ pub trait HostOperations {
         plan: &Document,
     ) -> impl Future<Output = Result<Vec<Finding>, Vec<Finding>>>;
 
-    /// What that check has seen, and the settings that it has approved. `None`: this driver does not probe hosts.
+    /// Returns the facts that `check` found and the settings that it approved, or `None` if this driver does not probe
+    /// hosts.
     fn checked(&self) -> Option<hosts::HostSection>;
 
-    /// The quota that each start will run with, as far as that check has found it in the hosts' settings.
+    /// Returns the quota that each member will start with, where `check` found one in the host's settings.
     fn next_quotas(&self) -> BTreeMap<Name, Size>;
 
-    /// Whether that check has found no room to keep the data of this member beside that of its successor.
+    /// Whether `check` found too little disk space to keep this member's data beside its successor's.
     fn lacks_room_to_keep(&self, member: MemberId) -> bool;
 
-    /// What that check has found of Kubernetes.
+    /// Returns what `check` found out about the Kubernetes control plane.
     fn control_plane(&self) -> hosts::ControlPlane;
 
     /// Asks the API server on a host whether it is ready.
@@ -74,31 +75,33 @@ pub trait HostOperations {
         server: &hosts::ApiServer,
     ) -> impl Future<Output = hosts::ApiReadiness>;
 
-    /// Stops an API server, also beyond a reboot. This is safe to repeat.
+    /// Stops an API server so that it stays stopped after a reboot. This is safe to repeat.
     fn stop_api_server(
         &self,
         host: &str,
         server: &hosts::ApiServer,
     ) -> impl Future<Output = Result<(), Finding>>;
 
-    /// Undoes that. Returns whether there was anything to undo.
+    /// Starts an API server that `stop_api_server` stopped. Returns whether it had been stopped.
     fn start_api_server(
         &self,
         host: &str,
         server: &hosts::ApiServer,
     ) -> impl Future<Output = Result<bool, Finding>>;
 
-    /// Checks the etcd that the hook `install` has provided for a job.
+    /// Checks the etcd that the `install` hook has provided for a job.
     fn check_installed(&self, job: &Job) -> impl Future<Output = Result<(), Finding>>;
 
-    /// What was uploaded to the hosts since the last call.
+    /// Returns notices of what was uploaded to the hosts since the last call.
     fn drain_notices(&self) -> Vec<Text>;
 
-    /// The script that the operator must run for this job. `None`: the driver does the job.
+    /// Returns the script that the operator must run for this job, or `None` if the driver performs the job itself.
     fn by_hand(&self, job: &Job) -> Option<Script>;
 
-    /// Does a job, which is safe to repeat. After *not yet* it may still take effect. A member that joins first has the
-    /// data renamed of any member that `live` no longer lists.
+    /// Performs a job on its host.
+    ///
+    /// This is safe to repeat. After a *not yet* error, the job may still take effect. Before a member joins, leftover
+    /// data of a member that `live` no longer lists is renamed.
     fn perform(
         &self,
         job: &Job,
@@ -106,8 +109,8 @@ pub trait HostOperations {
         say: &mut Say<'_>,
     ) -> impl Future<Output = Result<(), Finding>>;
 
-    /// Compares the process that a job has started with the file's settings. *Not yet*: there is no process.
-    /// If they match, the host forgets the originals that the job has restored.
+    /// Checks that the process that a job started has the file's settings. If so, the host forgets the originals that
+    /// the job restored. Fails with a *not yet* error if there is no process.
     fn check_started(&self, start: &Job) -> impl Future<Output = Result<(), Finding>>;
 
     /// The processes that have the data of a job's member open. `None`: the driver cannot see them.
@@ -120,7 +123,7 @@ pub trait HostOperations {
     /// Whether the host shows that every running peer has connected to the member that a job has started.
     fn peers_have_connected(&self, start: &Job, live: &Observation) -> impl Future<Output = bool>;
 
-    /// The host of the member that a job has started, as it is now. `None`: the driver cannot see it.
+    /// Probes the host of the member that a job started. Returns `None` if the driver cannot inspect hosts.
     fn report(
         &self,
         start: &Job,
@@ -139,10 +142,12 @@ pub trait HostOperations {
     /// Checks once more that the members of a plan would come back from its reboots.
     fn check_reboots(&self, plan: &Document) -> impl Future<Output = Result<(), Finding>>;
 
-    /// The current boot of a job's host. `None`: this driver cannot tell. It fails for a host that is shutting down.
+    /// Returns the current boot id of a job's host, or `None` if this driver cannot tell. Fails if the host is shutting
+    /// down.
     fn boot_id(&self, job: &Job) -> impl Future<Output = Result<Option<BootId>, Finding>>;
 
-    /// Requests the reboot of a job's host, unless `boot` has ended. A program may take up to `limit` for that.
+    /// Requests a reboot of a job's host, unless it has rebooted since `boot`. A program may take up to `limit` for the
+    /// request.
     fn reboot(
         &self,
         plan: &Document,
@@ -166,10 +171,10 @@ pub trait HostOperations {
         on: &mut OnCopy<'_>,
     ) -> impl Future<Output = Result<Text, Finding>>;
 
-    /// Stores the last observation on the new host of the only voter, or deletes it there.
+    /// Stores the last observation on the new host of the only voter, or deletes it there if `last` is `None`.
     fn record_outage(&self, last: Option<&Recording>) -> impl Future<Output = Result<(), Finding>>;
 
-    /// That observation, if one is stored.
+    /// Reads the observation that `record_outage` stored, if there is one.
     fn recorded_outage(&self) -> impl Future<Output = Result<Option<Recording>, Finding>>;
 
     /// Makes sure that the plan's restore has what it needs.

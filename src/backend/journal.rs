@@ -35,11 +35,11 @@ pub struct Journal {
     file: File,
     /// The entries written since the last successful action.
     unclear: Vec<Fact>,
-    /// When an earlier run has done every step.
+    /// The time at which an earlier run finished every step, if one did.
     finished_at: Option<String>,
     /// When earlier runs first stopped each member, in seconds since 1970.
     pub(crate) earlier_stops: BTreeMap<Name, i64>,
-    /// `None` for a run that a program has started through the library.
+    /// The command line of this run, or `None` if a program started the run through the library.
     pub(crate) invocation: Option<Invocation>,
 }
 
@@ -48,7 +48,7 @@ pub struct Journal {
 pub(crate) struct Invocation {
     pub command: String,
     pub directory: String,
-    /// The saved plan that it names. `None`: it names the topology file.
+    /// The saved plan on the command line, or `None` if the command names a topology file.
     pub plan: Option<PathBuf>,
 }
 
@@ -94,7 +94,7 @@ struct Remark {
     at: String,
     #[serde(rename = "remark")]
     text: String,
-    /// Whether it says that the check after the last step has failed.
+    /// Whether this remark reports that the check after the last step failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     falls_short: bool,
 }
@@ -109,14 +109,14 @@ pub(crate) struct ShownLine {
     pub(crate) kind: LineKind,
 }
 
-/// What a line means for its run.
+/// The kind of event that a journal line records.
 #[derive(Debug)]
 pub(crate) enum LineKind {
     Begin {
         by: String,
     },
     Act(Box<Action>),
-    /// With the code of the first finding, if there is one.
+    /// The end of a run, with the code of its first finding, if any.
     End {
         code: Option<String>,
     },
@@ -129,21 +129,25 @@ impl Journal {
     pub fn open(folder: &Path, plan: &Plan) -> Result<Self, Finding> {
         let folder = folder.join(plan.base.cluster_id.to_string());
         let path = folder.join(&plan.plan_id).with_extension("jsonl");
+
         let open = || {
             DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
             let mut file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path)?;
             let about = own_file(&path)?;
             // The lock only tells `status` that this run is alive, so the run does without it if it must.
             let _ = flock(&file, FlockOperation::NonBlockingLockExclusive);
+
             // A crash may have cut off the last line.
             let earlier = fs::read(&path)?;
             if !earlier.ends_with(b"\n") && about.len() > 0 {
                 file.write_all(b"\n")?;
             }
+
             File::open(&folder)?.sync_all()?;
             Ok((file, JournalEntry::read(&String::from_utf8_lossy(&earlier))))
         };
         let (file, earlier) = open().map_err(|error| unwritten(&path, &error))?;
+
         let earlier_stops = stops(&earlier);
         let end = earlier.into_iter().find(|entry| entry.fact == Fact::End(Vec::new()));
         Ok(Self {
@@ -156,7 +160,7 @@ impl Journal {
         })
     }
 
-    /// When an earlier run on this machine has finished the plan.
+    /// Returns the time at which an earlier run on this machine finished the plan.
     pub(crate) fn finished_at(&self) -> Option<&str> {
         self.finished_at.as_deref()
     }
@@ -166,11 +170,13 @@ impl Journal {
         if self.unclear.contains(&fact) {
             return Ok(());
         }
+
         if let Fact::Answer(None) = fact {
             self.unclear.clear();
         } else {
             self.unclear.push(fact.clone());
         }
+
         self.append(&JournalEntry { at: now(), fact })
     }
 
@@ -183,7 +189,7 @@ impl Journal {
         })
     }
 
-    /// Writes what is done besides the actions.
+    /// Records work that is not an action of the plan.
     pub(crate) fn remark(&mut self, text: &str) -> Result<(), Finding> {
         self.append(&Remark { at: now(), text: text.to_owned(), falls_short: false })
     }
@@ -209,16 +215,18 @@ impl JournalEntry {
 }
 
 impl ShownLine {
-    /// `None`: the line is damaged, or has another format.
+    /// Parses a journal line. Returns `None` if it is damaged or has an unknown format.
     pub(crate) fn read(line: &str) -> Option<Self> {
         if let Ok(Remark { at, text, falls_short }) = serde_json::from_str(line) {
             let kind = if falls_short { LineKind::Shortfall } else { LineKind::Other };
             return Some(Self { at, text, plan: None, kind });
         }
+
         let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
         let beginning = serde_json::from_str::<Beginning<serde_yaml::Mapping>>(line).ok();
         let plan = beginning.map(|Beginning { begin: (_, plan), .. }| json::write(&plan));
+
         let text = fact.to_string();
         let kind = match fact {
             Fact::Begin(by, _) => LineKind::Begin { by },
@@ -246,7 +254,7 @@ impl fmt::Display for Fact {
     }
 }
 
-/// When a driver first stopped each member. A script that was only printed proves nothing.
+/// Returns the time at which a driver first stopped each member. A script that was only printed does not count.
 fn stops(entries: &[JournalEntry]) -> BTreeMap<Name, i64> {
     let mut stops = BTreeMap::new();
     for (request, answer) in entries.iter().zip(entries.iter().skip(1)) {
@@ -260,7 +268,7 @@ fn stops(entries: &[JournalEntry]) -> BTreeMap<Name, i64> {
     stops
 }
 
-/// Where journals are: `$XDG_STATE_HOME/etcdplan`, by default `~/.local/state/etcdplan`.
+/// Returns the directory of the journals: `$XDG_STATE_HOME/etcdplan`, by default `~/.local/state/etcdplan`.
 /// `ETCDPLAN_STATE_DIR` overrides it.
 pub fn folder() -> Result<PathBuf, Finding> {
     let nowhere = || io::Error::other("neither XDG_STATE_HOME nor HOME is set");
@@ -281,6 +289,7 @@ pub(super) fn read_deferred(cluster: ClusterId) -> Option<String> {
 pub(super) fn write_deferred(cluster: ClusterId, text: Option<&str>) -> Result<(), Finding> {
     let folder = folder()?.join(cluster.to_string());
     let path = folder.join(DEFERRED);
+
     let write = || {
         let Some(text) = text else { return fs::remove_file(&path) };
         DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
@@ -290,10 +299,12 @@ pub(super) fn write_deferred(cluster: ClusterId, text: Option<&str>) -> Result<(
         file.persist(&path)?;
         File::open(&folder)?.sync_all()
     };
+
     write().map_err(|error| unwritten(&path, &error))
 }
 
-/// This also rejects a symlink, whose mode is world-writable.
+/// Returns a file's metadata, or fails unless this user owns the file and nobody else can write to it. This also
+/// rejects a symlink, whose mode is world-writable.
 fn own_file(path: &Path) -> io::Result<fs::Metadata> {
     let about = path.symlink_metadata()?;
     if about.uid() != geteuid().as_raw() || about.mode() & 0o022 != 0 {
@@ -302,6 +313,7 @@ fn own_file(path: &Path) -> io::Result<fs::Metadata> {
     Ok(about)
 }
 
+/// Builds the error for a journal that cannot be written.
 fn unwritten(path: &Path, error: &io::Error) -> Finding {
     let message = format!("cannot write the journal `{}`: {error}", path.display());
     Finding::error("E0433", message).help("free up space there, or set `XDG_STATE_HOME`")

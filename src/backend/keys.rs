@@ -1,4 +1,4 @@
-//! The records that etcdplan keeps in the cluster, below `etcdplan/`. The lock is apart, in `etcd/lock.rs`.
+//! The records that etcdplan keeps in the cluster, under `etcdplan/`. For the lock, see `etcd/lock.rs`.
 
 pub(crate) mod deferred;
 pub(crate) mod installs;

@@ -1,4 +1,4 @@
-//! The boundary on real servers and hosts. Each function only passes its request on.
+//! The backend for real servers and hosts. It only forwards requests to the etcd client and the drivers.
 
 mod etcd;
 mod hosts;

@@ -1,5 +1,7 @@
-//! The records that the cluster could not take, as during an alarm. They wait beside this machine's journals, count as
-//! written for every command here, and go into the cluster once it takes writes again.
+//! Deferred writes: records that the cluster rejected, for example during an alarm.
+//!
+//! They are stored beside this machine's journals, count as written for every command here, and go into the cluster
+//! once it accepts writes again.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +14,14 @@ use crate::base::text::sha256;
 use crate::cluster::observation::Observation;
 use crate::evidence::intent::LAST_APPLY_KEY;
 
-/// The settings of the starts that had no leader. They stay on this machine, and its next record takes them in.
+/// The key for the settings of members that were started without a leader. It stays on this machine, and is merged into
+/// the next record that this machine writes.
 pub(super) const STARTS: &str = "etcdplan/starts";
 
-/// The originals of those settings.
+/// The key for the original values of the settings in `STARTS`.
 pub(super) const START_ORIGINALS: &str = "etcdplan/start-originals";
 
-/// The waiting writes of one cluster, by key.
+/// The deferred writes of one cluster, by key.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Deferred(BTreeMap<String, Write>);
 
@@ -26,13 +29,16 @@ pub(crate) struct Deferred(BTreeMap<String, Write>);
 #[serde(rename_all = "camelCase")]
 struct Write {
     value: String,
-    /// The digest of the value that the key had. Once it has another one, a later run has made this write outdated.
+    /// The digest of the key's value when the write was deferred. If the value has changed since, this write is
+    /// outdated.
     replaces: Option<String>,
-    /// A cluster that is created again may get the same id, but its log begins anew.
+    /// The raft index when the write was deferred. It detects a recreated cluster, which may have the same id but a new
+    /// log.
     raft_index: Option<u64>,
 }
 
 impl Deferred {
+    /// Reads a cluster's deferred writes, and skips those that are ahead of its raft log.
     pub(crate) fn load(etcd: &impl Etcd, seen: &Observation) -> Self {
         let text = etcd.read_deferred(seen.cluster_id);
         let mut all: Self = text.and_then(|text| json::read(&text).ok()).unwrap_or_default();
@@ -40,17 +46,18 @@ impl Deferred {
         all
     }
 
+    /// Returns the keys that are yet to be written to the cluster.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str).filter(|key| ![STARTS, START_ORIGINALS].contains(key))
     }
 
-    /// The value that waits for a key, unless the key's `present` value is newer.
+    /// Returns the deferred value of a key, unless its `present` value in the cluster is newer.
     pub(super) fn value(&self, key: &str, present: Option<&[u8]>) -> Option<&str> {
         let write = self.0.get(key)?;
         (write.replaces == present.map(sha256)).then_some(&write.value)
     }
 
-    /// The value that has waited for a key, even if it is outdated.
+    /// Returns the deferred value of a key, even if it is outdated.
     pub(super) fn last_value(&self, key: &str) -> Option<&str> {
         Some(&self.0.get(key)?.value)
     }
@@ -77,7 +84,8 @@ pub(super) fn add(
     all.store(etcd, seen)
 }
 
-/// If this fails, the write is outdated or makes a hook run once more, which hooks must allow.
+/// Removes a deferred write. A failure is ignored: the leftover write is outdated or repeats a hook, which hooks must
+/// allow.
 pub(super) fn remove(etcd: &impl Etcd, seen: &Observation, key: &str) {
     let mut all = Deferred::load(etcd, seen);
     if all.0.remove(key).is_some() {
@@ -85,8 +93,7 @@ pub(super) fn remove(etcd: &impl Etcd, seen: &Observation, key: &str) {
     }
 }
 
-/// Writes what waits into the cluster. What the cluster still does not take goes on waiting, and the error is etcd's
-/// message.
+/// Sends the deferred writes to the cluster. On a failure, the rest stay deferred, and the error is etcd's message.
 pub(crate) async fn flush(etcd: &impl Etcd, seen: &Observation) -> Result<(), String> {
     let all = Deferred::load(etcd, seen);
     for key in all.keys() {
@@ -94,7 +101,8 @@ pub(crate) async fn flush(etcd: &impl Etcd, seen: &Observation) -> Result<(), St
         if let Some(value) = all.value(key, present.as_deref()) {
             etcd.write_key(key, value).await?;
         } else if key == LAST_APPLY_KEY {
-            // It still shows which settings the newer record may have wrong, until this machine writes the next one.
+            // Keep the outdated record until this machine writes the next one: it shows which settings the newer record
+            // may have wrong.
             continue;
         }
         remove(etcd, seen, key);

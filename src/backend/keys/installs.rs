@@ -1,20 +1,22 @@
-//! The keys that record the calls of the hook `install`. They must outlast any other apply.
+//! The keys that record the calls of the `install` hook. They must outlast any other apply.
 
 use crate::backend::{Etcd, Keys};
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::Observation;
 use crate::evidence::installs::{Install, Installs};
 
-/// Each key ends with a host's address.
+/// The prefix of these keys. The host's address follows it.
 const PREFIX: &str = "etcdplan/install/";
 
-/// All records, also those that a start has proven since. An alarm or missing rights may hide them. That must not
-/// block a repair, so the error is a warning. No hook runs without a leader, so an outage is not made longer by a request
-/// for them.
+/// Reads all install records, including those whose member has since started with that version.
+///
+/// An alarm or missing permissions may hide them. That must not block a repair, so the error is a warning. Without a
+/// leader nothing is read: no hook runs then, and the request would only prolong the outage.
 pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Installs, Finding> {
     if seen.leader.is_none() {
         return Ok(Installs::default());
     }
+
     let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
     let found = found.map_err(|why| {
         let message =
@@ -22,20 +24,21 @@ pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Install
         Finding::warning(code::UNTRIED_INSTALL, message)
             .detail(format!("the keys under `{PREFIX}` cannot be read: {why}"))
     })?;
+
     let records = found.into_iter().filter_map(|(key, value)| {
         Some((key.strip_prefix(PREFIX)?.to_owned(), serde_json::from_slice(&value).ok()?))
     });
     Ok(Installs(records.collect()))
 }
 
-/// The error is etcd's message.
+/// Records a call of the `install` hook for a host. The error is etcd's message.
 pub(crate) async fn write(etcd: &impl Etcd, host: &str, install: Install) -> Result<(), String> {
     // Serializing a version and numbers cannot fail.
     let value = serde_json::to_string(&install).unwrap_or_default();
     etcd.write_key(&format!("{PREFIX}{host}"), &value).await
 }
 
-/// If this fails, the record stays proven for as long as its member runs.
+/// Deletes a host's record. A failure is ignored, because the record counts as proven for as long as its member runs.
 pub(crate) async fn delete(etcd: &impl Etcd, host: &str) {
     let _ = etcd.delete_key(&format!("{PREFIX}{host}")).await;
 }

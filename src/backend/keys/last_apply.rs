@@ -20,8 +20,8 @@ use crate::evidence::settings_record::{RecordedOriginals, SettingsRecord};
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::topology::MemberSpec;
 
-/// All parts share one value. An earlier release therefore drops those that it does not know with its first write, and
-/// never leaves a stale one.
+/// The value of the last-apply key. All parts share one value. An earlier release therefore drops those that it does
+/// not know with its first write, and never leaves a stale one.
 #[derive(Serialize)]
 struct Record<'a> {
     #[serde(flatten)]
@@ -57,7 +57,8 @@ impl From<Settings> for SettingsRecord {
     }
 }
 
-/// Each part is read alone, so that an unknown format of one does not hide the other.
+/// The `intent` field of the record. Each field is parsed separately, so an unknown format in one does not hide the
+/// others.
 #[derive(Deserialize)]
 struct IntentPart {
     intent: Option<Intent>,
@@ -77,7 +78,7 @@ struct SettingsPart {
 #[derive(Debug)]
 pub(crate) enum ApplyState<'a> {
     Begun(Option<&'a Intent>),
-    /// With the outline of its plan.
+    /// The apply has finished. Holds the outline of its plan.
     Finished(Option<String>),
 }
 
@@ -107,15 +108,18 @@ pub(crate) async fn write(
     let raft_index = seen.raft_index.unwrap_or_default();
     let apply = LastApply { plan_id: plan_id.into(), by: holder.into(), raft_index, finished };
     let settings = settings_to_store(settings, seen);
+
     // Serializing strings and numbers cannot fail.
     let record = serde_json::to_string(&Record { apply, intent, settings, change, outcome })
         .unwrap_or_default();
+
     let Err(failure) = etcd.write_key(LAST_APPLY_KEY, &record).await.map_err(key_unavailable)
     else {
         deferred::remove(etcd, seen, LAST_APPLY_KEY);
         forget_noted_starts(etcd, seen);
         return Ok(Written::InCluster);
     };
+
     // A reboot must not be repeated from any machine, so only the cluster's own record will do.
     let has_reboots = intent.is_some_and(|intent| !intent.reboots.0.is_empty());
     if failure.code == code::ALARM_BLOCKS_WRITE
@@ -126,14 +130,16 @@ pub(crate) async fn write(
         forget_noted_starts(etcd, seen);
         return Ok(Written::Deferred);
     }
+
     Err(failure)
 }
 
-/// An observation with the record that waits on this machine, unless the cluster is known to have a newer one.
+/// Puts this machine's deferred record into an observation, unless the cluster is known to have a newer record.
 pub(crate) async fn with_deferred(etcd: &impl Etcd, mut seen: Observation) -> Observation {
     let deferred = Deferred::load(etcd, &seen);
     let Some(waiting) = deferred.last_value(LAST_APPLY_KEY) else { return seen };
     let Ok(waiting) = json::read::<LastApply>(waiting) else { return seen };
+
     let counts = match in_cluster(etcd, &seen).await {
         Ok(present) => deferred.value(LAST_APPLY_KEY, present.as_deref()).is_some(),
         Err(_) => seen.last_apply.iter().all(|last| last.raft_index < waiting.raft_index),
@@ -144,7 +150,7 @@ pub(crate) async fn with_deferred(etcd: &impl Etcd, mut seen: Observation) -> Ob
     seen
 }
 
-/// The newest record, which may still wait on this machine. The error is etcd's message.
+/// Reads the newest record, from the cluster or from this machine's deferred writes. The error is etcd's message.
 async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, String> {
     let present = in_cluster(etcd, seen).await?;
     Ok(Deferred::load(etcd, seen)
@@ -153,12 +159,13 @@ async fn read(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, S
         .or(present))
 }
 
+/// Reads the record from the cluster, ignoring deferred writes.
 async fn in_cluster(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Vec<u8>>, String> {
     let mut found = etcd.read_keys(Keys::One(LAST_APPLY_KEY), seen.standing().has_quorum()).await?;
     Ok(found.remove(LAST_APPLY_KEY))
 }
 
-/// The intent of the unfinished apply that an observation has found. An intent in an unknown format is ignored.
+/// Returns the intent of the unfinished apply that an observation has found. An intent in an unknown format is ignored.
 pub(crate) async fn intent(
     etcd: &impl Etcd,
     seen: &Observation,
@@ -166,6 +173,7 @@ pub(crate) async fn intent(
     if seen.last_apply.as_ref().is_none_or(|last| last.finished) {
         return Ok(None);
     }
+
     match read_intent(etcd, seen).await {
         // The CORRUPT alarm also blocks reads, and must not block its own remedy.
         Err(_) if Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY).is_some() => Ok(None),
@@ -173,19 +181,20 @@ pub(crate) async fn intent(
     }
 }
 
-/// The intent of the unfinished apply, or of the unfinished restore that has created this cluster.
+/// Returns the intent of the unfinished apply, or of the unfinished restore that has created this cluster.
 pub(crate) async fn intent_or_restore(etcd: &impl Etcd, seen: &Observation) -> Option<Intent> {
     seen.last_apply.as_ref().filter(|last| !last.finished)?;
     let intent =
         serde_json::from_slice::<IntentPart>(&read(etcd, seen).await.ok()??).ok()?.intent?;
+
     let creates_it = |op| matches!(op, Op::Restore { cluster, .. } if cluster == seen.cluster_id);
     let is_own = intent.base.cluster_id == seen.cluster_id
         || intent.steps.iter().any(|step| creates_it(step.op()));
     is_own.then_some(intent)
 }
 
-/// The reboots of an unfinished apply. An observation lacks the record if it has asked a member that was just going
-/// down, so the key is read in any case.
+/// Reads the reboots of an unfinished apply. The key is always read, because an observation lacks the record if it
+/// asked a member that was just going down.
 pub(crate) async fn reboots(etcd: &impl Etcd, seen: &Observation) -> Result<Reboots, Finding> {
     Ok(read_intent(etcd, seen).await?.map(|intent| intent.reboots).unwrap_or_default())
 }
@@ -196,6 +205,7 @@ async fn read_intent(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Inte
             .detail(message)
             .help("run the same command again")
     })?;
+
     let record = found.and_then(|value| serde_json::from_slice::<IntentPart>(&value).ok());
     // A restored cluster still has the record of the cluster that was backed up, so compare the cluster ids.
     Ok(record
@@ -203,20 +213,21 @@ async fn read_intent(etcd: &impl Etcd, seen: &Observation) -> Result<Option<Inte
         .filter(|intent| intent.base.cluster_id == seen.cluster_id))
 }
 
-/// The record of the last change. The error is etcd's message.
+/// Returns the record of the last change. The error is etcd's message.
 pub(crate) async fn change(
     etcd: &impl Etcd,
     seen: &Observation,
 ) -> Result<Option<LastChange>, String> {
-    // An outage is not made longer by a request for a key that the observation did not find.
+    // Do not prolong an outage by requesting a key that the observation did not find.
     if seen.leader.is_none() && seen.last_apply.is_none() {
         return Ok(None);
     }
+
     let record = read(etcd, seen).await?;
     Ok(record.and_then(|value| serde_json::from_slice::<ChangePart>(&value).ok()?.change))
 }
 
-/// It is only shown, so a record that cannot be read counts as empty.
+/// Reads the end time and summary of the last apply, if it finished. They are only displayed, so errors are ignored.
 pub(crate) async fn outcome(etcd: &impl Etcd, seen: &Observation) -> Option<ApplyOutcome> {
     seen.last_apply.as_ref().filter(|last| last.finished)?;
     serde_json::from_slice(&read(etcd, seen).await.ok()??).ok()
@@ -227,10 +238,12 @@ pub(crate) async fn reopen_change(etcd: &impl Etcd, plan_id: &str) -> Result<(),
     let found = etcd.read_keys(Keys::One(LAST_APPLY_KEY), true).await?.remove(LAST_APPLY_KEY);
     let mut record: Value =
         found.and_then(|it| serde_json::from_slice(&it).ok()).unwrap_or_default();
+
     let is_own = record.pointer("/change/planID").is_some_and(|id| id == plan_id);
     let Some(finished) = record.pointer_mut("/change/finished").filter(|_| is_own) else {
         return Ok(());
     };
+
     *finished = false.into();
     etcd.write_key(LAST_APPLY_KEY, &record.to_string()).await
 }
@@ -245,13 +258,15 @@ pub(crate) async fn write_settings(
     let Some(Value::Object(mut record)) = found else {
         return Err(format!("`{LAST_APPLY_KEY}` is missing or damaged"));
     };
+
     record.insert("settings".into(), serde_json::json!(settings_to_store(settings, seen)));
     etcd.write_key(LAST_APPLY_KEY, &Value::Object(record).to_string()).await?;
     forget_noted_starts(etcd, seen);
     Ok(())
 }
 
-/// The settings of the members that still exist.
+/// Builds the settings part of the record for the members that still exist. Returns `None` if there is nothing to
+/// store.
 fn settings_to_store(settings: &SettingsRecord, seen: &Observation) -> Option<Settings> {
     let SettingsRecord { given: mut members, mut originals, is_managed_by_kubespray: kubespray } =
         settings.clone();
@@ -265,45 +280,51 @@ fn settings_to_store(settings: &SettingsRecord, seen: &Observation) -> Option<Se
     })
 }
 
-/// The settings that the members were last given. None are known if the record has come with a backup.
+/// Reads the settings that the members were last given. A record that was restored from a backup is ignored.
 pub(crate) async fn settings(
     etcd: &impl Etcd,
     seen: &Observation,
 ) -> Result<SettingsRecord, UnreadKeys> {
-    // An outage is not made longer by a request for a key that the observation did not find.
+    // Do not prolong an outage by requesting a key that the observation did not find.
     if seen.leader.is_none() && seen.last_apply.is_none() {
         return Ok(SettingsRecord::default());
     }
+
     let found = match read(etcd, seen).await {
         Ok(found) => found,
         Err(why) if is_auth_error(&why) => return Err(UnreadKeys::Denied(why.into())),
         Err(why) => return Err(UnreadKeys::Failed(why.into())),
     };
+
     let Some(value) = &found else { return Ok(SettingsRecord::default()) };
     let SettingsPart { settings } = json::read(&String::from_utf8_lossy(value)).map_err(|why| {
         UnreadKeys::Failed(format!("`{LAST_APPLY_KEY}` is damaged: {why}").into())
     })?;
+
     let settings =
         settings.filter(|settings| settings.cluster == seen.cluster_id && !has_new_log(seen));
     let mut record = settings.map(SettingsRecord::from).unwrap_or_default();
 
-    // A run on another machine has not known of the starts whose record waits here.
+    // A run on another machine cannot know of the starts whose record is deferred here.
     if let Some(waiting) = Deferred::load(etcd, seen).last_value(LAST_APPLY_KEY)
         && let Ok(SettingsPart { settings: Some(waiting) }) = json::read(waiting)
     {
         add_unrecorded_starts(&mut record, &waiting.into());
     }
     add_unrecorded_starts(&mut record, &noted_starts(etcd, seen));
+
     Ok(record)
 }
 
-/// Marks the settings as unknown that starts from this machine may have changed.
+/// Merges the starts that only this machine knows into `record`: adds their originals, and marks differing values as
+/// unknown.
 fn add_unrecorded_starts(record: &mut SettingsRecord, starts: &SettingsRecord) {
     for (id, originals) in &starts.originals.0 {
         let mut new = originals.clone();
         new.retain(|key, _| record.originals.get(*id, key).is_none());
         record.add_originals(*id, &new);
     }
+
     record.given.forget_what_differs(&starts.given);
     record.originals.retain(|id, key| record.given.contains(id, key));
 }
@@ -332,6 +353,7 @@ pub(crate) fn has_noted_starts(etcd: &impl Etcd, seen: &Observation) -> bool {
     noted_starts(etcd, seen).given.0.values().any(|settings| !settings.is_empty())
 }
 
+/// Reads the settings that `note_start` saved on this machine.
 fn noted_starts(etcd: &impl Etcd, seen: &Observation) -> SettingsRecord {
     let deferred = Deferred::load(etcd, seen);
     let given = deferred.last_value(STARTS).and_then(|text| json::read(text).ok());
@@ -348,7 +370,7 @@ fn forget_noted_starts(etcd: &impl Etcd, seen: &Observation) {
     deferred::remove(etcd, seen, START_ORIGINALS);
 }
 
-/// A restore by hand can bring back the old ids, but its raft log begins anew.
+/// Whether the raft index is lower than at the last apply. A manual restore can keep the old ids, but starts a new log.
 fn has_new_log(seen: &Observation) -> bool {
     let indexes = seen.leader.and(seen.raft_index).zip(seen.last_apply.as_ref());
     indexes.is_some_and(|(now, last)| now < last.raft_index)

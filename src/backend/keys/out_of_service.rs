@@ -1,6 +1,6 @@
-//! The keys that name the members for which the hook `afterStart` has yet to run.
+//! The keys that name the members for which the `afterStart` hook has yet to run.
 //!
-//! They are apart from the record of the last apply, because they must outlast any other apply.
+//! They are separate from the record of the last apply, because they must outlast any other apply.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +10,13 @@ use crate::base::finding::Finding;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::Observation;
 
-/// Each key ends with a member's id, and its value names the run that wrote it.
+/// The prefix of these keys. Each key ends with a member's id, and its value names the run that wrote it.
 const PREFIX: &str = "etcdplan/out-of-service/";
 
-/// An alarm or missing rights may hide the keys. That must not block a repair, and a later apply still finds them.
+/// Returns the members that are out of service, including deferred records.
+///
+/// A read error, as from an alarm or missing permissions, is ignored: it must not block a repair, and a later apply
+/// still finds the keys.
 pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> BTreeSet<MemberId> {
     let found = etcd.read_keys(Keys::Below(PREFIX), seen.standing().has_quorum()).await;
     let (found, waiting) = (found.unwrap_or_default(), Deferred::load(etcd, seen));
@@ -21,17 +24,18 @@ pub(crate) async fn read(etcd: &impl Etcd, seen: &Observation) -> BTreeSet<Membe
     keys.filter_map(|key| key.strip_prefix(PREFIX)?.parse().ok()).collect()
 }
 
-/// The error is etcd's message.
+/// Records a member as out of service. The error is etcd's message.
 pub(crate) async fn write(etcd: &impl Etcd, member: MemberId) -> Result<(), String> {
     etcd.write_key(&format!("{PREFIX}{member}"), &etcd.holder()).await
 }
 
-/// Keeps the record on this machine, because the cluster has not taken it.
+/// Records a member as out of service on this machine, for when the cluster rejects the write.
 pub(crate) fn defer(etcd: &impl Etcd, seen: &Observation, member: MemberId) -> Result<(), Finding> {
     deferred::add(etcd, seen, &format!("{PREFIX}{member}"), etcd.holder(), None)
 }
 
-/// If this fails, the next apply runs the hook once more, which hooks must allow.
+/// Deletes a member's record, both here and in the cluster. If this fails, the next apply runs the hook once more,
+/// which hooks must allow.
 pub(crate) async fn delete(etcd: &impl Etcd, seen: &Observation, member: MemberId) {
     let key = format!("{PREFIX}{member}");
     deferred::remove(etcd, seen, &key);

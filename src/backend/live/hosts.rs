@@ -70,7 +70,7 @@ impl HostOperations for Machines {
     async fn ask_api_server(&self, host: &str, server: &ApiServer) -> ApiReadiness {
         match self.on_api_server("ask", host, server).await.as_deref() {
             Ok("200") => ApiReadiness::Ready,
-            // One that is starting answers 403 until it has read its roles.
+            // An API server that is starting answers 403 until it has read its roles.
             Ok("401") => ApiReadiness::Unknown("it rejects anonymous requests".into()),
             Ok("no client") => ApiReadiness::Unknown("its host lacks `curl`".into()),
             Ok(_) => ApiReadiness::NotReady,
