@@ -36,7 +36,7 @@ pub enum Fault {
 }
 
 impl Servers {
-    /// Performs an action, unless something goes wrong with it.
+    /// Performs an action, with an optional injected fault.
     pub fn act(&mut self, action: &Action, fault: Option<Fault>) -> Result<(), Finding> {
         // A machine runs one script at a time, and a member one defragmentation, so the next one waits. A request that
         // has not arrived after 5 s never arrives (`etcd/network.rs`).
@@ -48,6 +48,7 @@ impl Servers {
         if let Some(late) = self.late.take_if(is_before) {
             let _ = self.perform(&late);
         }
+
         match fault {
             None => return self.perform(action),
             Some(Fault::Failed) => return Err(Finding::error("E0426", format!("{action} failed"))),
@@ -58,15 +59,18 @@ impl Servers {
         Err(Finding::not_yet("E0427", "no answer"))
     }
 
-    /// Performs an action. Servers allow more than the rule book: they promote even while members are dead.
+    /// Performs an action as etcd would. etcd allows more than the safety rules: it promotes even while members are
+    /// dead.
     pub fn perform(&mut self, action: &Action) -> Result<(), Finding> {
         if let Some(call) = action.membership_call() {
             self.check(&action.member, call)?;
         }
+
         let after = self.cluster.after(action)?;
         if action.op().starts() && after != self.cluster {
             self.fresh.insert(action.member.clone());
         }
+
         let was_up = self.health(&action.member) == Some(Health::Healthy);
         self.cluster = after;
         // A member that was down has to catch up first.
@@ -77,13 +81,13 @@ impl Servers {
         Ok(())
     }
 
-    /// Time passes: members catch up, elect a leader if they can, and have been connected for 5 s.
+    /// Lets time pass, so that members catch up, elect a leader if they can, and have been connected for 5 s.
     pub fn settle(&mut self) {
         self.fresh.clear();
         self.catch_up();
     }
 
-    /// Members follow their leader's log, and elect one if they can.
+    /// Lets members catch up with the log, and elect a leader if they have a quorum.
     pub fn catch_up(&mut self) {
         self.cluster.elect();
         for member in self.cluster.members.values_mut() {
@@ -91,6 +95,7 @@ impl Servers {
                 member.health = Health::Healthy;
             }
         }
+
         let candidate = self.cluster.healthy_voters().next().cloned();
         if self.cluster.leader.is_none() && self.cluster.standing().has_quorum() {
             self.cluster.leader = candidate;

@@ -62,12 +62,14 @@ impl fmt::Display for ClusterModel {
             let (health, version) = (member.health.mark(), version.unwrap_or_default());
             format!("{name}{leads}{health}{version}")
         };
+
         let groups = [
             ("voters", self.voters().map(written).collect::<Vec<_>>()),
             ("learners", self.learners().map(written).collect()),
             ("leftover", self.leftover.iter().map(Name::to_string).collect()),
             ("disturbances", self.disturbances.iter().map(ToString::to_string).collect()),
         ];
+
         let shown = groups.iter().filter(|(title, words)| *title == "voters" || !words.is_empty());
         let shown = shown.map(|(title, words)| format!("{title}=({})", words.join(" ")));
         f.write_str(&shown.collect::<Vec<_>>().join(" "))
@@ -96,18 +98,22 @@ impl FromStr for ClusterModel {
 }
 
 impl ClusterModel {
+    /// Parses one member, such as `m1*@3.6`, and adds it to the cluster.
     fn read_member(&mut self, word: &str, role: Role) -> Result<(), String> {
         let (word, version) = word.split_once('@').unwrap_or((word, ""));
         let version = Some(version).filter(|version| !version.is_empty());
         let version = version.map(str::parse).transpose()?;
+
         let (name, marks) =
             word.split_at(word.find(|c: char| !c.is_alphanumeric()).unwrap_or(word.len()));
         let mark = marks.replace('*', "");
         let health = Health::iter().find(|health| health.mark() == mark);
         let health = health.ok_or(format!("unknown mark: `{word}`"))?;
+
         if marks.contains('*') {
             self.leader = Some(name.into());
         }
+
         let listed = Member::added(url(number(name), "2380"));
         let member = Member { role, health, version, ..listed };
         self.members.insert(name.into(), member);
@@ -133,6 +139,7 @@ impl FromStr for Observation {
                 ..LiveMember::default()
             }
         };
+
         let members = cluster.members.iter().map(member).collect();
         let leader = cluster.leader.as_ref().map(id);
         let disturbances = cluster
@@ -140,6 +147,7 @@ impl FromStr for Observation {
             .iter()
             .map(|disturbance| (*disturbance, Text::default()))
             .collect();
+
         Ok(Self { cluster_id: OLD, members, leader, disturbances, ..Self::default() })
     }
 }
@@ -152,6 +160,7 @@ impl FromStr for Topology {
             let (address, option) = word.split_once('/').unwrap_or((word, ""));
             let (address, port) = address.split_once(':').unwrap_or((address, "2380"));
             let (name, host) = address.split_once('@').unwrap_or((address, number(address)));
+
             let (role, data) = match option {
                 "" | "protect" | "https" => (Role::Voter, DataPolicy::Auto),
                 "learner" => (Role::Learner, DataPolicy::Auto),
@@ -159,10 +168,12 @@ impl FromStr for Topology {
                 "inPlace" => (Role::Voter, DataPolicy::InPlace),
                 _ => return Err(format!("unknown option: `{word}`")),
             };
+
             let (mut peer_urls, client_urls) = (url(host, port), url(host, "2379"));
             if option == "https" {
                 peer_urls = peer_urls.iter().map(|url| url.with_scheme(Scheme::Https)).collect();
             }
+
             let data_dir = Some(format!("/var/lib/etcd/{name}"));
             let host = Host { data_dir, ..Host::default() };
             let name = name.into();
@@ -177,6 +188,7 @@ impl FromStr for Topology {
                 ..MemberSpec::default()
             })
         };
+
         let members = text.split_whitespace().map(member).collect::<Result<_, _>>()?;
         Ok(Self { members, ..Self::default() })
     }
@@ -206,6 +218,7 @@ impl FromStr for Survey {
     fn from_str(text: &str) -> Result<Self, String> {
         let (bare, logs) = split_logs(text);
         let mut live: Observation = bare.parse()?;
+
         let mut disks = BTreeMap::new();
         for member in &live.members {
             let name = member.name.clone().unwrap_or_default();
@@ -215,18 +228,20 @@ impl FromStr for Survey {
                 disks.insert(name, disk);
             }
         }
+
         let answers =
             |member: &LiveMember| matches!(member.health, Health::Healthy | Health::Leaderless);
         live.members
             .iter_mut()
             .for_each(|member| member.connected = member.health == Health::Unknown);
         let live = Some(live).filter(|live| live.members.iter().any(answers));
+
         let observed_at = "2026-11-28T09:59:04Z".to_owned();
         Ok(Self { observed_at, live, disks, ..Self::default() })
     }
 }
 
-/// Reads `10.15/12x[m1.m2]`.
+/// Parses the notation of a disk, such as `10.15/12x[m1.m2]`.
 fn disk(written: &str, owner: &LiveMember, members: &[LiveMember]) -> Result<Disk, String> {
     let (written, own) = written.split_once('[').unwrap_or((written, ""));
     let own: Vec<&str> =
@@ -235,6 +250,7 @@ fn disk(written: &str, owner: &LiveMember, members: &[LiveMember]) -> Result<Dis
         own.is_empty() || member.name.as_ref().is_some_and(|name| own.contains(&&**name))
     });
     let listed: Vec<_> = listed.map(ListedMember::from).collect();
+
     let flaw = match written.chars().last() {
         Some('x') => Some(Flaw::BrokenLog),
         Some('d') => Some(Flaw::LostData),
@@ -245,6 +261,7 @@ fn disk(written: &str, owner: &LiveMember, members: &[LiveMember]) -> Result<Dis
         Health::Wiped => DiskState::PutAside,
         _ => DiskState::Stopped,
     };
+
     let mut log: Log = written.trim_end_matches(['x', 'd', 'n']).parse()?;
     log.beginning = Some((1, written.ends_with('n').into()));
     let lists = [listed.clone(), listed];
@@ -257,6 +274,7 @@ impl FromStr for Log {
     fn from_str(text: &str) -> Result<Self, String> {
         let number = |text: &str| text.parse::<u64>().map_err(|_| format!("not a log: `{text}`"));
         let (ends, committed) = text.split_once('/').unwrap_or((text, ""));
+
         let mut log = Self::default();
         for (term, end) in (1..).zip(ends.split('.')) {
             let end = number(end)?;
@@ -265,6 +283,7 @@ impl FromStr for Log {
                 log.last = end;
             }
         }
+
         log.committed = if committed.is_empty() { log.last } else { number(committed)? };
         Ok(log)
     }

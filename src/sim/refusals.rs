@@ -15,6 +15,7 @@ impl Servers {
         let member = self.cluster.members.get(name);
         let votes = member.is_some_and(|member| member.role == Role::Voter);
         let runs = member.is_some_and(|member| member.health.may_run());
+
         match call {
             MemberCall::AddLearner { .. } => {
                 passes(self.connected() == self.cluster.standing().voters, "unhealthy cluster")?;
@@ -41,8 +42,10 @@ impl Servers {
             | MemberCall::MoveLeader { .. }
             | MemberCall::UpdatePeerUrls { .. } => {}
         }
+
         let has_leader = self.cluster.leader.is_some() && self.cluster.standing().has_quorum();
         passes(has_leader, "no answer")?;
+
         match call {
             MemberCall::AddLearner { .. } => {
                 refuse(member.is_none(), "Peer URLs already exists")?;
@@ -66,7 +69,7 @@ impl Servers {
         voters.filter(|(name, _)| !self.fresh.contains(*name)).count().max(1)
     }
 
-    /// The other voters, and those of them that have ever started.
+    /// Counts the voters other than `name`. Those that have ever started count as healthy.
     fn started_without(&self, name: &Name) -> Standing {
         let others = || self.cluster.voters().filter(|(other, _)| *other != name);
         let started = others().filter(|(_, other)| other.health != Health::Unstarted);
