@@ -87,7 +87,7 @@ pub struct Plan {
     /// A digest of all other fields.
     #[serde(rename = "planID")]
     pub plan_id: String,
-    /// When the cluster was looked at.
+    /// When the cluster was observed.
     pub created_at: String,
     /// The topology file.
     pub source: Source,
@@ -107,7 +107,7 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Warnings, or the reasons why no safe plan exists.
     pub findings: Vec<Finding>,
-    /// Whether `apply` would perform it.
+    /// Whether `apply` accepts the plan: no finding refuses it.
     pub applyable: bool,
     /// Members given up without inspection, by name or id. The operator types each one to confirm the plan.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -148,7 +148,7 @@ pub struct Summary {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
-    /// Its number, counted from 1.
+    /// The step's number, counted from 1.
     pub id: usize,
     /// The operation and its member.
     #[serde(flatten)]
@@ -156,27 +156,27 @@ pub struct Step {
     /// The member's id, unless the plan adds it.
     #[serde(rename = "memberID", default, skip_serializing_if = "Option::is_none")]
     pub member_id: Option<MemberId>,
-    /// Why it is done.
+    /// Why the step is needed.
     pub reason: Cow<'static, str>,
     /// The steps that come first, and why.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub depends_on: Vec<Dependency>,
-    /// Who performs it.
+    /// Who performs the step.
     pub by: Performer,
-    /// The standing before the step.
+    /// The number of voters, and of healthy voters, before the step.
     pub before: Standing,
-    /// The standing at the step's worst moment.
+    /// The number of voters, and of healthy voters, at the step's worst moment.
     pub lowest: Standing,
-    /// The standing after the step.
+    /// The number of voters, and of healthy voters, after the step.
     pub after: Standing,
 }
 
 /// A step that comes first, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Dependency {
-    /// Its number.
+    /// The number of the earlier step.
     pub step: usize,
-    /// Why it comes first.
+    /// Why the earlier step must come first.
     pub reason: Cow<'static, str>,
 }
 
@@ -225,7 +225,7 @@ impl Plan {
         self.steps.iter().filter(move |step| step.action.member == *member)
     }
 
-    /// Whether any step is of this kind.
+    /// Whether the operation of any step matches the predicate.
     pub(crate) fn has_step<'s>(&'s self, is_meant: impl Fn(Op<'s>) -> bool) -> bool {
         self.steps.iter().map(Step::op).any(is_meant)
     }
@@ -236,7 +236,7 @@ impl Plan {
     }
 }
 
-/// The id is already a digest of the whole plan.
+/// Hashes only the id, which is already a digest of the whole plan.
 impl Hash for Plan {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.plan_id.hash(state);

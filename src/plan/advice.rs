@@ -1,7 +1,8 @@
-//! Plans each command that a help offers, so that nobody is advised to run one that the engine refuses.
+//! Checks hints by planning the commands that they suggest, so that no hint advises a command that would be refused.
 //!
-//! People paste a help at three in the morning, so it counts as done by etcdplan. A refused command gives way to its
-//! obstacles and their remedies. Nothing is gathered for a hint: if evidence is missing, its command is marked as unchecked.
+//! Operators paste these commands under pressure, so etcdplan is responsible for them. A refused command is replaced by
+//! its refusals and their remedies. No evidence is gathered for a hint: if some is missing, the command is marked as
+//! unchecked.
 
 mod assumed_disks;
 mod offer;
@@ -27,28 +28,32 @@ use crate::topology::Topology;
 pub(crate) use assumed_disks::assumed_remains;
 use offer::Offer;
 
-/// The remedy for an obstacle may meet another one. After this many, the operator asks again.
+/// How many levels of remedies are followed, since the remedy for a refusal may be refused too. Deeper commands are
+/// omitted.
 const DEPTH: usize = 2;
 
-/// The evidence at hand, from which the offered commands are planned.
+/// Checks hints by planning their commands from the evidence that was already gathered.
 #[derive(Clone, Copy)]
 pub(crate) struct Advisor<'a> {
     pub topology: &'a Topology,
     pub seen: &'a Recording,
     /// The hooks and the policy of the file.
     pub request: &'a Request,
-    /// Whether the hints belong to a refusal of that request. A hint with flags alone adds them to it.
+    /// Whether the hints belong to a refusal of `request`. If so, a hint with only flags means adding them to that
+    /// request.
     pub is_refused: bool,
 }
 
-/// [`make`], for a plan whose findings a person reads.
+/// Makes a plan for a person to read. Unlike [`make`], it counts members in a crash loop as dead, and checks the hints
+/// of refusals.
 pub fn make_with_advice(topology: &Topology, seen: &Recording, request: &Request) -> Document {
-    // A diagnosis calls `make` for a cluster whose crashes it assumes to be over, so this is not done there.
+    // This is not part of `make`, because a diagnosis calls `make` for a cluster whose crashes it assumes to be over.
     let seen = &*repairs::with_crash_loops_down(topology, seen, request);
     let plan = make(topology, seen, request);
     if plan.applyable || matches!(request.task, Task::Bootstrap | Task::Destroy) {
         return plan;
     }
+
     let mut draft = Draft::of(plan);
     let advisor = Advisor { topology, seen, request, is_refused: true };
     advisor.check(&mut draft.plan.findings, is_refusal);
@@ -57,7 +62,7 @@ pub fn make_with_advice(topology: &Topology, seen: &Recording, request: &Request
 }
 
 impl Document {
-    /// This plan of a cluster without a quorum, with a hint that comes before all others.
+    /// Returns this plan with `hint`, which says how to restore the quorum, placed before all other hints.
     pub(crate) fn with_way_to_quorum(self, hint: Hint) -> Self {
         let mut draft = Draft::of(self);
         let says_so = draft.findings.iter().any(|it| code::NO_QUORUM.contains(&&*it.code));
@@ -79,12 +84,13 @@ impl Document {
         draft.seal()
     }
 
-    /// Checks the helps of the errors that an apply of this plan has met in the `live` cluster.
+    /// Checks the hints of the errors that occurred while this plan was applied to the `live` cluster.
     pub(crate) fn check_advice(&self, live: &Observation, findings: &mut [Finding]) {
-        // Any other plan replaces the cluster that a help would be planned for.
+        // These plans create or end a cluster, so hints cannot be planned against `live`.
         if self.new_cluster().is_some() || self.purpose() == Purpose::Destroy {
             return;
         }
+
         let request =
             Request { allow_outage: self.limits.allow_outage, ..Request::with_policy_of(self) };
         let (topology, seen) = (&self.topology, &live.clone().into());
@@ -100,7 +106,8 @@ impl Request {
 }
 
 impl Advisor<'_> {
-    /// Checks the helps of the chosen ones among findings that are shown together.
+    /// Checks and rewrites the hints of each finding that `is_chosen` selects. `findings` are all those that are shown
+    /// together.
     pub(crate) fn check(self, findings: &mut [Finding], is_chosen: impl Fn(&Finding) -> bool) {
         let shown: Vec<_> = findings.iter().map(|finding| finding.message.clone()).collect();
         for finding in findings.iter_mut().filter(|finding| is_chosen(finding)) {
@@ -110,12 +117,14 @@ impl Advisor<'_> {
         }
     }
 
-    /// Adds a help, or else what stands in its way. The obstacles that are `settled` have been dealt with before it.
+    /// Adds a hint to `finding` or, if its command would be refused, the refusals and their remedies. `settled` has the
+    /// messages of the refusals that earlier hints resolve.
     pub(crate) fn offer(self, finding: &mut Finding, hint: Hint, settled: &[Text]) {
         Self { is_refused: true, ..self }.add_checked(finding, hint, settled, DEPTH);
     }
 
-    /// Why a command is refused. Empty: it is accepted, or cannot be planned from the evidence at hand.
+    /// Returns the refusals that a command would get. Empty if it is accepted, or cannot be planned from the available
+    /// evidence.
     pub(crate) fn obstacles(self, command: &Command) -> Vec<Finding> {
         let plan = Offer::new(command, self).and_then(|offer| self.plan(&offer));
         plan.as_ref().map(|plan| self.refusals(plan)).unwrap_or_default()
@@ -126,16 +135,20 @@ impl Advisor<'_> {
         self.plan(&Offer::new(command, self)?).filter(|plan| self.refusals(plan).is_empty())
     }
 
+    /// Plans the hint's command, and adds the hint to `finding`. Refusals that are not already `shown` are added as
+    /// details, and their remedies are checked recursively, up to `depth` levels.
     fn add_checked(self, finding: &mut Finding, hint: Hint, shown: &[Text], depth: usize) {
         let is_addition = hint.command().is_some_and(|command| command.verb.is_none());
         let hint = hint.fitted(|flags| self.is_refused && offer::accepts(self.request, flags));
         let Some(command) = hint.command().filter(|_| hint.check == Check::Pending) else {
             return add_once(&mut finding.help, hint);
         };
+
         let planned = Offer::new(command, self).and_then(|it| Some((self.plan(&it)?, it)));
         let Some((plan, offer)) = planned else {
             return add_once(&mut finding.help, hint.unchecked());
         };
+
         let (known, new): (Vec<_>, Vec<_>) =
             self.refusals(&plan).into_iter().partition(|it| shown.contains(&it.message));
         if new.iter().any(|obstacle| obstacle.code == code::NOT_LOST) && !offer.lost.is_empty() {
@@ -145,8 +158,9 @@ impl Advisor<'_> {
             }
             return;
         }
+
         if new.is_empty() {
-            // Several refusals of one plan are mended together. Anywhere else, the known obstacle has its own help.
+            // Several refusals of one plan are fixed together. Anywhere else, the known obstacle has its own hint.
             if known.is_empty() || self.is_refused {
                 for effect in surprises(&plan, command, &offer) {
                     add_once(&mut finding.details, effect);
@@ -160,6 +174,7 @@ impl Advisor<'_> {
             }
             return;
         }
+
         let mut leads_on = false;
         let shown = &[shown, &new.iter().map(|it| it.message.clone()).collect::<Vec<_>>()].concat();
         for mut obstacle in new {
@@ -168,11 +183,13 @@ impl Advisor<'_> {
             for line in obstacle.details.iter().take(2).cloned() {
                 add_once(&mut finding.details, line);
             }
-            // The name is that of a member, and no misspelling.
+
+            // The name belongs to a member, so it is not a misspelling.
             if obstacle.code == code::UNKNOWN_NAME {
                 obstacle.help =
                     vec![Hint::new("add that member to `members` in the file").edits_file().into()];
             }
+
             for mut remedy in obstacle.hints() {
                 // Any other remedy only clears the way for the command.
                 leads_on |= remedy.step == Step::ChangeFlags || remedy.runs(Verb::Recover);
@@ -190,12 +207,13 @@ impl Advisor<'_> {
                 }
             }
         }
+
         if !leads_on {
             add_once(&mut finding.help, hint.next().planned());
         }
     }
 
-    /// `None`: too little is known of the cluster.
+    /// Plans a suggested command. Returns `None` if too little is known about the cluster.
     fn plan(self, offer: &Offer) -> Option<Document> {
         let Recording { live, evidence } = self.seen;
         let live = Some(live).filter(|live| !live.members.is_empty());
@@ -210,6 +228,7 @@ impl Advisor<'_> {
             remains.survey.lost.extend(offer.lost.iter().cloned());
             Some(remains)
         };
+
         let seen = if let Task::Recover { .. } = offer.request.task {
             let (remains, hosts) = (remains()?, evidence.hosts.clone());
             Recording { evidence: Evidence { hosts, remains, ..<_>::default() }, ..<_>::default() }
@@ -224,11 +243,13 @@ impl Advisor<'_> {
             }
             seen
         };
+
         let entries = &self.topology.members;
         let has_urls = !entries.is_empty() && entries.iter().all(|it| !it.peer_urls.is_empty());
         has_urls.then(|| make(self.topology, &seen, &offer.request))
     }
 
+    /// Returns the plan's refusals, except those that may only be caused by missing evidence.
     fn refusals(self, plan: &Document) -> Vec<Finding> {
         let all = plan.findings.iter().filter(|finding| is_refusal(finding));
         all.filter(|refusal| !self.is_for_lack_of_evidence(refusal)).cloned().collect()
@@ -248,12 +269,13 @@ impl Advisor<'_> {
     }
 }
 
-/// The help of a warning is for the time after the plan.
+/// Whether a finding blocks the plan. The hints of warnings are not checked, because they are meant for after the plan.
 fn is_refusal(finding: &Finding) -> bool {
     finding.severity > Severity::Warning
 }
 
-/// What an accepted command does that its help does not say.
+/// Describes the effects of an accepted command that its hint does not mention: other changes in the file, and weaker
+/// TLS.
 fn surprises(plan: &Document, command: &Command, offer: &Offer) -> Vec<String> {
     let named = offer.request.change().map(|asked| &asked.members.restart | &asked.members.replace);
     let named = named.filter(|named| !named.is_empty() && command.verb.is_some());
@@ -264,9 +286,11 @@ fn surprises(plan: &Document, command: &Command, offer: &Offer) -> Vec<String> {
     let unasked: Vec<_> = unasked.map(|it| format!("{} {}", it.kind, it.member)).collect();
     let of_file = (!unasked.is_empty())
         .then(|| format!("the command below also applies the file: {}", unasked.join(", ")));
+
     let is_grave = |finding: &&Finding| finding.code == code::LESS_TLS;
     let grave = plan.findings.iter().filter(is_grave);
     let grave = grave.map(|it| format!("with the command below, {}", it.message.as_str()));
+
     of_file.into_iter().chain(grave).collect()
 }
 

@@ -28,12 +28,14 @@ pub(crate) struct PausedApiServer<'p> {
     pub starts_after: usize,
 }
 
-/// Records the API servers as a requirement for `apply`. A plan that only starts members stops none.
+/// Records the API servers that `apply` must stop for a restore, and warns of unreachable hosts. A plan that only
+/// starts members stops none.
 pub(super) fn require(draft: &mut Draft, hosts: &HostStates) {
     if draft.first_start_of_restored().is_none() || hosts.api_servers.is_empty() {
         return;
     }
     draft.requires.api_servers.clone_from(&hosts.api_servers);
+
     let skipped = hosts.unreachable.iter().filter_map(|name| draft.topology.member(name));
     let skipped: Vec<_> = skipped.map(|entry| format!("`{}`", entry.address())).collect();
     if !skipped.is_empty() {
@@ -44,7 +46,8 @@ pub(super) fn require(draft: &mut Draft, hosts: &HostStates) {
     }
 }
 
-/// Any other plan starts the API servers that an unfinished recovery left stopped, if it ends with their members serving.
+/// Records the API servers that an unfinished recovery left stopped, so that `apply` starts them. Applies only to a
+/// plan without a restore, and to members that serve at its end.
 pub(super) fn require_starts(draft: &mut Draft, seen: &Recording) {
     let sites = || seen.evidence.hosts.iter().flat_map(|sites| &sites.0);
     let serves_other = |site: &Site| {
@@ -55,12 +58,14 @@ pub(super) fn require_starts(draft: &mut Draft, seen: &Recording) {
     if draft.is_refused() || draft.first_start_of_restored().is_some() || is_split {
         return;
     }
+
     let mut parked = seen.evidence.remains.hosts.api_servers.clone();
     parked.extend(sites().filter_map(|site| site.entry.clone().zip(site.api_server().cloned())));
     parked.retain(|member, server| server.is_stopped && serves(draft.goal(), member));
     draft.requires.start_api_servers = parked;
 }
 
+/// Whether the member is a healthy voter in a cluster that has a quorum.
 fn serves(cluster: &ClusterModel, member: &Name) -> bool {
     let member = cluster.members.get(member);
     cluster.standing().has_quorum()
@@ -72,7 +77,10 @@ fn has_second_cluster(live: &Observation) -> bool {
 }
 
 impl PausedApiServer<'_> {
-    /// A restore has stopped the old cluster itself. Any other plan must see that only its own cluster serves.
+    /// Whether this API server may start now.
+    ///
+    /// After a restore it may, because the restore has stopped the old cluster. In any other plan, its member must
+    /// serve, and no second cluster may be running.
     pub(crate) fn may_start(&self, plan: &Document, live: &Observation) -> bool {
         let is_alone = live.cluster_id == plan.goal().id && !has_second_cluster(live);
         plan.requires.api_servers.contains_key(self.member)
@@ -81,6 +89,7 @@ impl PausedApiServer<'_> {
 }
 
 impl Document {
+    /// Returns the API servers that this plan starts, each with the step after which it starts.
     pub(crate) fn paused_api_servers(&self) -> impl Iterator<Item = PausedApiServer<'_>> {
         let all = self.requires.api_servers.iter().chain(&self.requires.start_api_servers);
         all.filter_map(|(member, server)| {

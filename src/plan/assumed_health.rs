@@ -18,8 +18,10 @@ use crate::plan::purpose::Purpose;
 use crate::plan::{Plan, Step};
 use crate::topology::{DataPolicy, Topology};
 
-/// A dead member that the file moves with its data counts as stopped, once that data was seen on its host. Without that
-/// evidence the move is refused, because the data of a dead member may be gone.
+/// Returns the observation with each dead member that the file moves marked as stopped, if its data was seen on its
+/// host.
+///
+/// Without that evidence the move is refused, because the data of a dead member may be gone.
 pub(super) fn stopped_if_data_was_seen(seen: &Recording, topology: &Topology) -> Observation {
     let mut live = seen.live.clone();
     for dead in dead_members_to_move(&seen.live, topology) {
@@ -76,13 +78,13 @@ pub(super) fn dead_if_crashing(live: &mut Observation, crashing: &BTreeSet<Membe
     }
 }
 
-/// A member that lags counts as healthy in a plan, because the run waits until it has caught up.
+/// Marks lagging members as healthy for planning, because the run waits until they have caught up.
 pub(super) fn caught_up(cluster: &mut ClusterModel) {
     let behind = cluster.members.values_mut().filter(|member| member.health == Health::Behind);
     behind.for_each(|member| member.health = Health::Healthy);
 }
 
-/// A cluster that is rolled back or destroyed counts as having no quorum, so that the rules of a recovery apply to it.
+/// Marks the cluster as having no quorum. Used for a rollback or `--destroy`, so that the rules of a recovery apply.
 pub(super) fn without_quorum(cluster: &mut ClusterModel) {
     cluster.leader = None;
     cluster.disturbances.clear();
@@ -92,8 +94,8 @@ pub(super) fn without_quorum(cluster: &mut ClusterModel) {
     serving.for_each(|member| member.health = Health::Leaderless);
 }
 
-/// A unit or a kubelet starts etcd again, also on an empty directory. So these members count as dead instead of
-/// stopped, and a restore stops them first.
+/// Marks the `supervised` members as dead instead of stopped, so that a restore stops them first. A unit or a kubelet
+/// would start etcd again, even on an empty directory.
 pub(super) fn dead_if_supervised(lost: &mut Observation, supervised: &BTreeSet<MemberId>) {
     set(lost, supervised, Health::Dead);
 }
@@ -104,7 +106,7 @@ pub(super) fn stopped_if_removed(id: MemberId, now: &Observation) -> Health {
     now.member(id).map_or(Health::Stopped, |member| member.health)
 }
 
-/// Of the two ends of a broken link, the one that the plan leaves alone counts as healthy.
+/// Where the plan changes only one end of a broken link, marks that end as isolated and the other as healthy.
 pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
     let changed = plan.changes.iter().filter(|change| change.kind != ChangeKind::Keep);
     let changed: BTreeSet<_> = changed.filter_map(|change| change.member_id).collect();
@@ -114,6 +116,7 @@ pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
         if changed.contains(&staying) {
             continue;
         }
+
         for member in &mut plan.base.members {
             if member.id == going {
                 (member.health, member.reason) = (Health::Isolated, reason.clone());
@@ -124,7 +127,8 @@ pub(super) fn count_the_ends_that_stay(plan: &mut Plan, links: &[BrokenLink]) {
     }
 }
 
-/// What a run assumes until the cluster first answers. The hosts have shown that the members in `down` serve nobody.
+/// Returns the observation that a run assumes until the cluster first answers. The hosts have shown that the members in
+/// `down` serve nobody.
 pub(crate) fn before_first_answer(plan: &Document, down: &BTreeSet<Name>) -> Observation {
     let mut seen = plan.base.clone();
     for member in seen.members.iter_mut().filter(|member| member.health.may_run()) {
@@ -146,10 +150,11 @@ pub(super) fn after_silence(seen: &mut Observation) {
     }
 }
 
-/// A member that a recovery treats as lost stays lost, unless there is a sign that it is running.
+/// Returns the health to assume for a member: one that a recovery treats as lost stays lost, unless there is a sign
+/// that it is running.
 ///
-/// A roll-back stops the leader, which alone can show that a member is silent. The members that were silent when the
-/// plan was made are a minority, so they stay lost until they answer.
+/// A rollback stops the leader, and only a leader can show that a member is silent. The members that were silent when
+/// the plan was made are a minority, so they stay lost until they answer.
 pub(super) fn still_lost(plan: &Document, member: &LiveMember, observed: Health) -> Health {
     let planned = plan.base.member(member.id);
     let was_silent =
@@ -162,13 +167,17 @@ pub(super) fn still_lost(plan: &Document, member: &LiveMember, observed: Health)
         .unwrap_or(observed)
 }
 
-/// Since 3.5, a new process does not answer until there is a leader. So a member that the run has started counts as
-/// waiting for one. A member without data cannot start at all.
+/// Returns the health to assume for a member that the run has started: leaderless, unless it is healthy or wiped.
+///
+/// Since 3.5, a new process does not answer until there is a leader. A member without data cannot start at all.
 pub(super) fn started_without_leader(observed: Health) -> Health {
     if matches!(observed, Health::Healthy | Health::Wiped) { observed } else { Health::Leaderless }
 }
 
-/// The cluster in which a run judges a step. Each observation guesses anew which end of a broken link counts.
+/// Returns the model in which a run judges a step.
+///
+/// If the step takes down one end of a broken link, the other end counts as healthy. This is needed because each
+/// observation guesses again which end is isolated.
 pub(crate) fn for_step(
     plan: &Plan,
     step: &Step,
@@ -189,7 +198,7 @@ pub(crate) fn for_step(
 }
 
 impl Recording {
-    /// This cluster, once its hosts have shown that no voter runs.
+    /// Returns this recording with all voters dead and no leader. Used once the hosts have shown that no voter runs.
     #[must_use]
     pub fn with_voters_down(mut self) -> Self {
         self.live.leader = None;

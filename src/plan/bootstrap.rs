@@ -14,15 +14,17 @@ use crate::plan::order::outside_the_graph::one_by_one;
 use crate::plan::purpose::Purpose;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
-/// The first voter of the file starts alone, and the other members join it.
+/// Proposes the steps of a bootstrap: the first voter of the file starts alone, and the other members join it.
 pub(super) fn propose(draft: &mut Draft) -> Result<Proposal, Vec<Finding>> {
     let topology = &draft.topology.clone();
     may_write_settings(topology)?;
     let Some(first) = topology.voters().next() else { return Ok(Proposal::default()) };
+
     let (id, cluster_id) = first_member(&first.peer_urls, &draft.base.bootstrap_token());
     let (peer_urls, health) = (first.peer_urls.clone(), Health::Unstarted);
     draft.plan.base.members.push(LiveMember { id, peer_urls, health, ..LiveMember::default() });
     draft.plan.base.cluster_id = cluster_id;
+
     let change = |entry: &MemberSpec| Change {
         kind: ChangeKind::Add,
         member: entry.name.clone(),
@@ -31,6 +33,7 @@ pub(super) fn propose(draft: &mut Draft) -> Result<Proposal, Vec<Finding>> {
         reason: "the cluster is new".into(),
     };
     draft.plan.changes = topology.members.iter().map(change).collect();
+
     let start = Op::Start { at: &first.place() }.on(&first.name);
     let start = Step::new(start, "it is the first member of the cluster");
     let steps = one_by_one([start].into_iter().chain(joins(topology, first, id, 1)?));

@@ -41,7 +41,8 @@ impl Document {
         self.min_healthy_time.map_or(DEFAULT_MIN_HEALTHY_TIME, |span| span.0)
     }
 
-    /// The start of the first member to get each distinct change. Empty if the plan does not wait for canaries.
+    /// Returns the canaries' start steps: the first start that brings each distinct change. Empty if the plan does not
+    /// wait for canaries.
     pub(crate) fn canaries(&self) -> Vec<&Step> {
         let starts: Vec<_> = self.steps.iter().filter(|step| step.op().starts()).collect();
         if !self.rolling_starts().any(|step| step.op().restarts() || starts.len() > 1) {
@@ -82,11 +83,13 @@ impl Document {
         joins.take(failed_members.count()).any(|join| join.action.member == step.action.member)
     }
 
+    /// Returns everything that is new for a member after this start.
     fn changes_by(&self, start: &Step) -> BTreeSet<StartChange> {
         let mut changes = BTreeSet::new();
         let Some(entry) = self.topology.member(&start.action.member) else { return changes };
 
         let before = start.member_id.and_then(|id| self.base.member(id));
+
         let moves = self.steps_of(&entry.name).any(|step| matches!(step.op(), Op::MoveData { .. }));
         match before {
             Some(before) if !moves && before.health != Health::Unstarted => {
@@ -128,6 +131,7 @@ impl Document {
         for (key, value) in settings {
             changes.insert(StartChange::Setting(key, generalize(&value)));
         }
+
         changes
     }
 }

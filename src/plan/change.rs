@@ -21,12 +21,13 @@ use crate::plan::request::ChangeRequest;
 use crate::plan::{Step, assumed_health, diff, divergence, install_hook, reboots};
 use crate::safety::NamedEvidence;
 
-/// The reasons for a restart that neither the file nor a flag names.
+/// The restarts that the evidence calls for, besides those that the file or a flag requests, and which restarts come
+/// first.
 #[derive(Clone, Copy)]
 pub(super) struct Restarts<'a> {
     /// The members whose settings differ from the file.
     pub drifted: &'a BTreeSet<Name>,
-    /// Where the hook `install` must run again.
+    /// The hosts on which the `install` hook must run again.
     pub untried: &'a Installs,
     /// The members that restart before the others, in their order.
     pub first: &'a [Name],
@@ -44,12 +45,14 @@ pub(super) fn propose(
     if asked.reboots && first.is_some() {
         return Err(reboots::other_changes().detail("a downgrade is enabled").into());
     }
+
     let after_first = first.map(|first| downgrade::cluster_after(draft, first));
     let before_first = after_first.map(|after| mem::replace(&mut draft.plan.base, after));
     let steps = steps_of_members(draft, seen, asked, restarts, first);
     if let Some(base) = before_first {
         draft.plan.base = base;
     }
+
     let mut steps = steps
         .map_err(|refusals| downgrade::members_first(draft, refusals))
         .map_err(|refusals| without_future_outage(draft, refusals))
@@ -58,6 +61,7 @@ pub(super) fn propose(
         downgrade::check_moves(draft, first, restarts.untried)?;
         downgrade::insert(&mut steps, draft, first, restarts.untried);
     }
+
     let changes_nothing = steps.is_empty();
     if !asked.omits_disarm {
         corruption::disarm(&mut steps, draft, &seen.evidence.removed_corrupt);
@@ -67,6 +71,8 @@ pub(super) fn propose(
     Ok(Proposal { purpose, steps, warnings: Vec::new() })
 }
 
+/// Records each member's change in the draft, and returns their steps in the safest order. `first` is the step that
+/// enables or cancels a downgrade before them, if any.
 fn steps_of_members(
     draft: &mut Draft,
     seen: &Recording,
@@ -92,6 +98,7 @@ fn steps_of_members(
     broken_links.retain(|ends| !ends.iter().any(is_readdressed));
     let evidence =
         NamedEvidence { broken_links, overload: seen.live.overload(), ..draft.planned_evidence() };
+
     let mut graph = what_comes_first::with_first_restarts(draft, restarts.first)?;
     if first == Some(Op::CancelDowngrade) {
         downgrade::reinstall_first(&mut graph, restarts.untried);
@@ -100,6 +107,7 @@ fn steps_of_members(
         reboots::requested_first(&mut graph, &seen.evidence.reboots());
     }
     divergence::adapt(&mut graph, draft, &evidence.trust);
+
     let order = order::find_safest(&graph, draft, &evidence)?;
     let mut steps = what_comes_first::explain(graph, order, draft);
 
@@ -112,8 +120,10 @@ fn steps_of_members(
     Ok(steps)
 }
 
-/// An election that only a step of this plan would begin does not end by waiting. What the plan lacks is the quorum. And
-/// a cluster that has its quorum is not said to lack it, only because another refusal leaves no safe order.
+/// Corrects refusals that describe an outage which only the plan's own steps would cause.
+///
+/// Without a quorum, a refusal for an election becomes one for the lost quorum, because waiting would not help. With a
+/// quorum, refusals for a lost quorum are dropped if another refusal explains why no order is safe.
 fn without_future_outage(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Finding> {
     if let Some(lost) = draft.base_model().lost_quorum() {
         let election = Disturbance::Election.finding().code;
@@ -124,7 +134,8 @@ fn without_future_outage(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Findi
     refusals
 }
 
-/// If the file has three voters already, they only wait for a peer URL that must be corrected before any join.
+/// Removes the hint to grow the cluster first if the file already has three voters and changes a peer URL. That URL
+/// must be corrected before any member can join.
 fn without_futile_growth(draft: &Draft, mut refusals: Vec<Finding>) -> Vec<Finding> {
     let corrects = draft.changes.iter().any(|change| change.kind == ChangeKind::Readdress);
     if corrects && draft.topology.voters().count() >= 3 {

@@ -32,8 +32,10 @@ impl Document {
         self
     }
 
-    /// Whether the plan's id is the digest of a text that also had a change id. The released `Plan` has no field for
-    /// that id or for `restartsStalledLearners`, so a program that reads a plan and writes it again drops both.
+    /// Whether the plan had a change id when its plan id was computed, and has lost it since.
+    ///
+    /// The released `Plan` has no field for that id or for `restartsStalledLearners`, so a program that reads a plan
+    /// and writes it again drops both.
     pub(crate) fn has_lost_change_id(&self) -> bool {
         let scope = self.scope_by_record();
         let was_its_id = |id: String| {
@@ -43,13 +45,15 @@ impl Document {
                 whole.with_id().plan_id == self.plan_id
             })
         };
+
         self.change_id.is_none()
             && [self.scope().id(), scope.id(), scope.id_without_old_values()]
                 .into_iter()
                 .any(was_its_id)
     }
 
-    /// Where the plan lowers a quota, the id has the old one even without a record: a reviewed raise must not become a cut.
+    /// Returns everything that the change id covers. If the plan lowers a quota, the old quota is included even without
+    /// a record, so that a reviewed increase cannot be applied as a decrease.
     pub(crate) fn scope(&self) -> Scope {
         let mut scope = self.scope_by_record();
         for step in &self.steps {
@@ -64,7 +68,7 @@ impl Document {
         scope
     }
 
-    /// The scope with only the recorded old values, which is all that etcdplan 0.3 has saved in an id.
+    /// Returns the scope with only the recorded old values. The change ids of etcdplan 0.3 cover no more than this.
     pub(crate) fn scope_by_record(&self) -> Scope {
         let steps = self.steps.iter().filter_map(effect);
         Scope {
@@ -76,8 +80,10 @@ impl Document {
         }
     }
 
-    /// What the cluster has on record once this plan has begun or finished. A member that one attempt has taken down
-    /// must not count as down before the next. `started_now` has the members that this run has begun to start.
+    /// Builds the record of the last change, which the cluster stores when this plan begins or finishes.
+    ///
+    /// A member that one attempt has taken down must not count as down before the next. `started_now` has the members
+    /// that this run has begun to start.
     pub(crate) fn last_change(
         &self,
         earlier: Option<&LastChange>,
@@ -87,6 +93,7 @@ impl Document {
         if self.purpose() != Purpose::Change || self.leaves_file_out() || self.only_repairs() {
             return earlier.cloned();
         }
+
         let topology = self.scope().file;
         let continued =
             earlier.filter(|last| !last.finished || last.topology == topology || !self.needs_run());
@@ -100,10 +107,12 @@ impl Document {
             let old_process = started.get(member).map_or(planned, |earlier| earlier.old_process);
             started.insert(*member, RecordedStart { topology: topology.clone(), old_process });
         }
+
         Some(LastChange { plan_id: self.plan_id.clone(), topology, finished, down_before, started })
     }
 
-    /// The same new value is another change if it replaces another old one: a raise may have become a cut.
+    /// Returns the recorded values that the plan's settings replace. The id covers them, because the same new value may
+    /// be an increase or a decrease, depending on the old one.
     fn old_values(&self) -> GivenSettings {
         let mut old = GivenSettings::default();
         for step in &self.steps {
@@ -118,12 +127,13 @@ impl Document {
         old
     }
 
-    /// In an outage, it is chance whether the record can be read. The id of a recovery must not depend on that.
+    /// Returns the changed settings of a step that the id covers. A recovery has none, because its id must not depend
+    /// on whether the record happens to be readable during the outage.
     fn reviewed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
         if self.is_recovery() { Vec::new() } else { self.changed_settings(step) }
     }
 
-    /// What each start changes about its member. The topology has the new values.
+    /// Describes what each start changes about its member. The topology has the new values.
     fn effects_of_starts(&self) -> Vec<String> {
         let mut effects = Vec::new();
         for step in self.steps.iter().filter(|step| step.op().starts()) {
@@ -134,6 +144,7 @@ impl Document {
                     json!(self.reboot_program())
                 ));
             }
+
             let restored = self.restored_settings(step);
             for setting in self.reviewed_settings(step) {
                 effects.push(format!("change {} of {member}", setting.key));
@@ -141,6 +152,7 @@ impl Document {
                     effects.push(format!("restore {} of {member} to {original}", setting.key));
                 }
             }
+
             let live = step.member_id.and_then(|id| self.base.member(id));
             let started = live.filter(|live| live.name.is_some());
             let Some((live, entry)) = started.zip(self.topology.member(member)) else { continue };
@@ -159,7 +171,7 @@ impl Document {
         effects
     }
 
-    /// The overrides, and what `apply` may do besides the steps.
+    /// Describes the safety overrides of the plan, and everything that `apply` may do besides the steps.
     fn permissions(&self) -> Vec<String> {
         let requires = self.requires();
         let mut all = Vec::new();
@@ -175,10 +187,12 @@ impl Document {
         if let Some(divergence) = &requires.divergence {
             all.push(format!("trust the data of {}", json!(divergence.trust)));
         }
+
         // Even a plan without steps may have a hook to run.
         if self.needs_run() {
             all.push("run the hooks of the file".to_owned());
         }
+
         all.extend(
             requires.api_servers.keys().map(|name| format!("stop the API server of {name}")),
         );
@@ -189,11 +203,13 @@ impl Document {
     }
 }
 
-/// The digest of a topology file, as a change id and the cluster's record have it.
+/// Returns the digest that identifies a topology file in a change id and in the cluster's record.
 pub(super) fn file_digest(topology: &Topology, extras_digest: Option<&str>) -> String {
     sha256(json::write(&(topology, extras_digest)).as_bytes())
 }
 
+/// Describes a step for the change id, or returns `None` for a leadership transfer.
+///
 /// A member that loses something is named by its id, because a new member may take its name. A step for the whole
 /// cluster names no member, because its member is the leader.
 fn effect(step: &Step) -> Option<String> {

@@ -19,12 +19,13 @@ impl Plan {
         self.stages.last().unwrap_or(&NOTHING)
     }
 
-    /// What the plan calls a live member.
+    /// Returns the name under which a live member appears in this plan.
     pub fn name(&self, member: &LiveMember) -> Name {
         let is_it = |change: &&Change| change.member_id == Some(member.id);
         if let Some(change) = self.changes.iter().find(is_it) {
             return change.member.clone();
         }
+
         // Match only members that the plan adds: an unknown member at a kept member's address is not the kept member.
         let joined = self.steps.iter().find(|step| match step.op() {
             Op::AddLearner { peer_urls }
@@ -51,6 +52,7 @@ impl Plan {
         let warnings = judge(self.goal(), &step.action, evidence, &self.limits)?;
         self.merge_warnings(warnings);
         self.append(step)?;
+
         let id = self.steps.len();
         if self.position(self.goal()) != Some(id) {
             let message = format!("after step {id} the cluster matches an earlier stage");
@@ -88,6 +90,7 @@ impl Plan {
         for member in &live.members {
             let (name, before) = (self.name(member), self.base.member(member.id));
             let Some(now) = cluster.members.get_mut(&name) else { continue };
+
             // A member that crashed may have restarted with its old settings: it then publishes its old URLs.
             let entry = self.topology.member(&name).map(|entry| &entry.client_urls);
             let has_old_settings = |before: &LiveMember| {

@@ -1,4 +1,5 @@
-//! Whether the cluster that answers is the one that the topology file means, and the addresses are its own.
+//! Checks that the cluster that answers is the one in the topology file, and that nothing else uses the file's
+//! addresses.
 
 use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint, Verb};
@@ -42,15 +43,18 @@ pub(super) fn check_changes(draft: &Draft, task: &Task) -> Result<(), Finding> {
     }))
 }
 
-/// A change may replace every member. But a file with another cluster's endpoints gives the same plan.
+/// Warns if neither an id nor a peer URL ties the cluster to the file. A change may replace every member on purpose,
+/// but a file with another cluster's endpoints gives the same plan.
 pub(super) fn warning(draft: &Draft, task: &Task) -> Option<Finding> {
     let is_unproven = matches!(task, Task::Change(_)) && !is_tied_to_file(draft);
     let Finding { message, details, help, .. } = is_unproven.then(|| unrelated_cluster(draft))?;
     Some(Finding { details, help, ..Finding::warning("W0544", message.as_str()) })
 }
 
-/// Reports what already listens where a new member is to start. A proxy may do that, so it is only a warning. But an etcd
-/// without a leader accepts connections and answers nothing, so before a bootstrap an open port may be a cluster.
+/// Reports processes that already listen where a new member will start.
+///
+/// This is usually a warning, because the process may be a proxy. A bootstrap is refused, because the process may be an
+/// etcd without a leader, which accepts connections but does not answer.
 pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Option<Finding> {
     let (finding, urls): (_, Vec<_>) = if matches!(task, Task::Bootstrap) {
         let finding =
@@ -73,10 +77,13 @@ pub(super) fn ports_in_use(draft: &Draft, task: &Task, listening: &[Url]) -> Opt
         .help("if it is the process of a removed member: stop it, and move its data away");
         (finding, listening.iter().filter(|url| starts_there(url) && !stops_there(url)).collect())
     };
+
     let details = urls.iter().map(|url| format!("`{url}` accepts connections"));
     (!urls.is_empty()).then(|| finding.details(details))
 }
 
+/// Fails if a second cluster answers, a different cluster uses a client URL of the file, or `cluster.id` does not
+/// match.
 pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result<(), Finding> {
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
         let is_default = live.cluster_id == DEFAULT_IDS.cluster;
@@ -84,6 +91,7 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
             "every etcd that first ran unconfigured has this id, so a package may have started them: see `etcdplan explain W0735`",
         )));
     }
+
     for MemberSpec { name, client_urls, peer_urls, .. } in &topology.members {
         // At a member's own address, a process with an unknown cluster id is taken to be that member.
         let is_there = live.members.iter().any(|member| member.peer_urls.shares_any(peer_urls));
@@ -99,10 +107,12 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
             .help("if nobody needs that cluster any more, stop its process first"));
         }
     }
+
     topology.cluster.check_id(live)
 }
 
-/// If nothing answers and the file has no ids, the cluster may not exist yet.
+/// Adds a hint to use `--bootstrap` if no member answers and the file has no ids, because the cluster may not exist
+/// yet.
 pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec<Finding> {
     let silence = why.iter_mut().find(|finding| {
         finding.code == code::NO_ANSWER && finding.hints().any(|hint| hint.runs(Verb::Recover))
@@ -116,7 +126,7 @@ pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec
     why
 }
 
-/// Whether the file has the cluster's id, or a peer URL of it. A shared name proves nothing.
+/// Whether the file has the cluster's id, or one of its peer URLs. A shared name proves nothing.
 fn is_tied_to_file(draft: &Draft) -> bool {
     if is_lookalike(&draft.topology, &draft.base) {
         return false;
@@ -134,6 +144,7 @@ pub(super) fn is_lookalike(topology: &Topology, live: &Observation) -> bool {
     live.cluster_id == DEFAULT_IDS.cluster && !live.members.iter().any(is_in_file)
 }
 
+/// Builds the refusal for a cluster that nothing ties to the file.
 pub(super) fn unrelated_cluster(draft: &Draft) -> Finding {
     if is_lookalike(&draft.topology, &draft.base) {
         return Finding::refusal(
@@ -151,7 +162,8 @@ pub(super) fn unrelated_cluster(draft: &Draft) -> Finding {
         .help("if the endpoints lead to another cluster, correct them")
 }
 
-/// A bootstrap creates only members that the file has.
+/// Refuses to continue a bootstrap if the cluster has a member that is not in the file. A bootstrap creates no such
+/// member.
 fn has_only_entries(draft: &Draft) -> Result<(), Finding> {
     let is_stranger = |member: &&LiveMember| {
         draft.topology.members.iter().all(|entry| entry.peer_urls != member.peer_urls)
@@ -175,7 +187,8 @@ fn located(member: &LiveMember) -> String {
     format!("{member} is at `{}`", member.peer_urls)
 }
 
-/// A host whose disk is not mounted looks empty, so a file that names an existing cluster never creates one.
+/// Fails if the file has a cluster id or a member id. A host whose disk is not mounted looks empty, so a file that
+/// names an existing cluster never creates one.
 fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
     let members = topology.members.iter().filter_map(|entry| Some((&entry.name, entry.id?)));
     let members = members.map(|(name, id)| format!("`{name}` has the id {id}"));
@@ -184,6 +197,7 @@ fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
     if ids.is_empty() {
         return Ok(());
     }
+
     Err(Finding::refusal(
         "E0540",
         "the file names an existing cluster, but that cluster does not answer",

@@ -1,4 +1,4 @@
-//! The plans of `--defragment` and `--free-space`: compact, defragment one member after the other, disarm.
+//! The plans of `--defragment` and `--free-space`: compact, defragment one member at a time, and disarm the alarm.
 //!
 //! They change no member, whatever the file says, so a full cluster gets its space back first.
 
@@ -23,7 +23,7 @@ use crate::plan::request::UpkeepRequest;
 use crate::plan::{Dependency, Plan, Step};
 use crate::safety::NamedEvidence;
 
-/// Finds the members that have space to free, and the steps for that.
+/// Proposes the steps of `--defragment` or `--free-space`, for the members that have space to free.
 pub(super) fn propose(
     draft: &mut Draft,
     evidence: &Evidence,
@@ -31,6 +31,7 @@ pub(super) fn propose(
 ) -> Result<Proposal, Vec<Finding>> {
     draft.add(changes_left_out(draft));
     draft.plan.changes = keep_all_members(draft);
+
     let (databases, earlier) = (&evidence.databases, evidence.intent.as_ref());
     let broken_links = draft.named_links(evidence, &draft.base);
     let links = &NamedEvidence { broken_links, ..NamedEvidence::default() };
@@ -48,6 +49,7 @@ impl Plan {
     }
 }
 
+/// Warns of the changes in the file, which a maintenance plan does not make.
 fn changes_left_out(plan: &Plan) -> Option<Finding> {
     let changes = diff::between(&plan.topology, &plan.base, &Requests::default(), &BTreeSet::new());
     let left_out: Vec<_> = match changes {
@@ -57,12 +59,13 @@ fn changes_left_out(plan: &Plan) -> Option<Finding> {
         }
         Err(refusals) => refusals.iter().map(|why| why.message.as_str().to_owned()).collect(),
     };
+
     let finding = Finding::warning("W0380", "the file has changes that this plan does not make")
         .help("afterwards, apply the file without `--defragment` and `--free-space`");
     (!left_out.is_empty()).then(|| finding.details(left_out))
 }
 
-/// Names each member as it is now, whatever the file calls it.
+/// Returns a `Keep` change for each live member, under its current name even if the file renames it.
 fn keep_all_members(plan: &Plan) -> Vec<Change> {
     let keep = |live: &LiveMember| {
         let namesakes = plan.base.members.iter().filter(|other| other.name == live.name);
@@ -95,6 +98,7 @@ impl Planner<'_> {
         if let Some(lost) = self.plan.base.overload().or_else(|| cluster.lost_quorum()) {
             return Err(lost);
         }
+
         let leader = cluster.leader.clone().unwrap_or_default();
         let defragmentations = self.defragmentations()?;
         let mut steps = Vec::new();
@@ -105,6 +109,7 @@ impl Planner<'_> {
                 "old revisions take space; a watcher that is behind has to list again",
             ));
         }
+
         for (done, action) in defragmentations.iter().enumerate() {
             if let Some(first) =
                 self.links.leader_move_before(&cluster, action, defragmentations.iter().skip(done))
@@ -117,6 +122,7 @@ impl Planner<'_> {
                 "the quota limits the file size, and only defragmentation shrinks the file",
             ));
         }
+
         if *self.request == UpkeepRequest::FreeSpace
             && cluster.disturbances.contains(&Disturbance::NoSpace)
         {
@@ -127,9 +133,11 @@ impl Planner<'_> {
                 "etcd does not clear the alarm when space is freed",
             ));
         }
+
         if !defragmentations.is_empty() {
             steps.splice(0..0, what_comes_first::backup(self.plan));
         }
+
         for (before, step) in steps.iter_mut().enumerate().skip(1) {
             let reason = "one step at a time, the leader last".into();
             step.depends_on = vec![Dependency { step: before, reason }];
@@ -137,12 +145,14 @@ impl Planner<'_> {
         Ok(steps)
     }
 
-    /// The leader comes last, so that leadership moves once.
+    /// Returns a defragmentation for each selected member that still needs one. The leader comes last, so that
+    /// leadership moves once.
     fn defragmentations(&self) -> Result<Vec<Action>, Finding> {
         let mut members = self.members()?;
         members.retain(|member| !self.is_done(member) && self.too_little_free(member).is_none());
         members.sort_by_key(|member| (self.plan.base.leads(member), self.plan.name(member)));
         members.dedup();
+
         let defragment = |member: &LiveMember| {
             let expected_size = self.expected_size(member);
             Op::Defragment { expected_size }.on(&self.plan.name(member))
@@ -150,11 +160,13 @@ impl Planner<'_> {
         Ok(members.into_iter().map(defragment).collect())
     }
 
+    /// Returns the members that `--defragment` names, or all healthy voters if it names none.
     fn members(&self) -> Result<Vec<&LiveMember>, Finding> {
         let all = &self.plan.base.members;
         let UpkeepRequest::Defragment { members: Some(asked), .. } = self.request else {
             return Ok(all.iter().filter(|member| can_be_defragmented(member)).collect());
         };
+
         let find = |name: &Name| {
             let is_named = |member: &&LiveMember| {
                 self.plan.name(member) == *name || name.parse() == Ok(member.id)
@@ -191,6 +203,7 @@ impl Planner<'_> {
         let had = |is_meant: &dyn Fn(&Action) -> bool| {
             earlier.is_some_and(|intent| intent.steps.iter().any(is_meant))
         };
+
         // Before and during a compaction, the history counts as in use.
         let is_without_history = match self.request {
             UpkeepRequest::Defragment { .. } => earlier.is_some(),
@@ -208,7 +221,8 @@ impl Planner<'_> {
         is_without_history && self.databases.has_nothing_to_free(member)
     }
 
-    /// A follower may have acknowledged a large deletion that the leader is still applying.
+    /// Returns the revision to compact to: the highest of the leader and the healthy voters. A follower may have
+    /// acknowledged a large deletion that the leader is still applying.
     fn revision(&self) -> Result<u64, Finding> {
         let healthy = self.plan.base.voters().filter(|voter| voter.health == Health::Healthy);
         let others = healthy.filter_map(|voter| Some(self.databases.get(voter)?.revision));
@@ -216,6 +230,7 @@ impl Planner<'_> {
         let revision = of_leader
             .filter(|revision| *revision > 0)
             .map(|revision| others.fold(revision, u64::max));
+
         revision.ok_or_else(|| {
             Finding::refusal(
                 code::UNKNOWN_REVISION,
@@ -242,6 +257,7 @@ impl Planner<'_> {
         [left_out, self.skipped(), self.unchecked()].into_iter().flatten().collect()
     }
 
+    /// Warns of the members that `--if-free` skips.
     fn skipped(&self) -> Option<Finding> {
         let members = self.members().ok()?.into_iter();
         let lines: BTreeSet<_> =
@@ -251,6 +267,7 @@ impl Planner<'_> {
         (!lines.is_empty()).then(|| finding.details(lines))
     }
 
+    /// Warns of the learners and unhealthy voters, which are not defragmented.
     fn left_out(&self) -> Option<Finding> {
         let members = self.plan.base.members.iter().filter(|member| !can_be_defragmented(member));
         let lines = members.map(|member| match member.role {
@@ -258,12 +275,14 @@ impl Planner<'_> {
             Role::Voter => format!("{member} is {}", member.health),
         });
         let lines: Vec<_> = lines.collect();
+
         let finding = Finding::warning("W0381", "not every member is defragmented");
         let alarm = "any member with a full database raises the alarm again, including a member that returns later";
         let alarm = (*self.request == UpkeepRequest::FreeSpace).then_some(alarm);
         (!lines.is_empty()).then(|| finding.details(lines).details(alarm))
     }
 
+    /// Warns of the members whose metrics could not be read.
     fn unchecked(&self) -> Option<Finding> {
         let is_silent = |member: &&LiveMember| {
             self.databases.get(member).is_some_and(|database| database.keys.is_none())

@@ -1,4 +1,4 @@
-//! The end of a cluster, as an ordinary plan: every member is stopped and disabled, and all data stays.
+//! The plan of `--destroy`: every member is stopped and disabled, and all data is kept.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::plan::purpose::Purpose;
 use crate::safety::Limits;
 use crate::topology::{MemberSpec, MinCanLose, Topology};
 
-/// Stops the members that the cluster lists. If none has answered, `disks` show who they are.
+/// Proposes a stop for every member of the cluster. If no member has answered, the member list is taken from `disks`.
 pub(super) fn propose(
     draft: &mut Draft,
     disks: &BTreeMap<Name, Option<Disk>>,
@@ -30,11 +30,13 @@ pub(super) fn propose(
         (draft.plan.base.cluster_id, draft.plan.base.members) =
             (id, on_disks(topology, id, disks)?);
     }
+
     is_this_cluster(topology, &draft.base)?;
     check_members_match(topology, &draft.base)?;
     if is_lookalike(topology, &draft.base) {
         return Err(unrelated_cluster(draft).into());
     }
+
     draft.plan.topology.policy.min_can_lose = MinCanLose::Auto;
     draft.plan.limits = Limits { allow_outage: true, min_can_lose: None };
 
@@ -51,6 +53,7 @@ pub(super) fn propose(
         reason: "asked for by --destroy".into(),
     });
     draft.plan.changes = changes.collect();
+
     // The leader goes last, so that the others hold no election.
     running.sort_by_key(|(_, member)| base.leads(member));
     let stop = |(entry, _): (&MemberSpec, _)| {
@@ -63,7 +66,7 @@ pub(super) fn propose(
     })
 }
 
-/// Returns the id of the cluster that the file means.
+/// Checks that the file has `cluster.id`, no member is protected, and the outage is allowed. Returns the cluster id.
 fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
     let Topology { cluster, members, .. } = &draft.topology;
     let (name, answering) = (&cluster.name, draft.base.cluster_id.known());
@@ -84,11 +87,13 @@ fn check_request(draft: &Draft) -> Result<ClusterId, Vec<Finding>> {
         Finding::refusal("E0311", format!("destroying `{name}` stops all reads and writes"))
             .help(Hint::new("accept the outage").run(Flag::AllowOutage))
     });
+
     permit(id.clone().err().into_iter().chain(protected).chain(outage).collect())?;
     Ok(id?)
 }
 
-/// A file that differs from the cluster would leave a member running, or name a host that is not the cluster's.
+/// Checks that the file and the cluster have the same members. A file that differs from the cluster would leave a
+/// member running, or name a host that is not the cluster's.
 fn check_members_match(topology: &Topology, live: &Observation) -> Result<(), Finding> {
     let is_in_file = |urls: &Urls| topology.members.iter().any(|entry| entry.peer_urls == *urls);
     let is_listed = |urls: &Urls| live.members.iter().any(|member| member.peer_urls == *urls);
@@ -108,7 +113,8 @@ fn check_members_match(topology: &Topology, live: &Observation) -> Result<(), Fi
     if finding.details.is_empty() { Ok(()) } else { Err(finding) }
 }
 
-/// The members that the most recent disk lists.
+/// Returns the member list of the most up-to-date disk. Fails if no data was found, or some belongs to a different
+/// cluster.
 fn on_disks(
     topology: &Topology,
     id: ClusterId,
@@ -124,12 +130,14 @@ fn on_disks(
             disk.cluster.known().map(|other| format!("the data belongs to cluster {other}")),
         ));
     }
+
     let (_, newest) = found().max_by_key(|(_, disk)| disk.log.end()).ok_or_else(|| {
         Finding::refusal(
             "E0546",
             format!("no member answers, and no data of cluster {id} was seen"),
         )
     })?;
+
     let members = newest.list_after_log().iter().map(|listed| {
         let entry = topology.members.iter().find(|entry| entry.peer_urls == listed.peer_urls);
         let runs =
@@ -147,7 +155,8 @@ fn on_disks(
 }
 
 impl Document {
-    /// If this plan destroys its cluster, names the members that may still run because their stop has `failed`.
+    /// Returns an error that names the members whose stop has `failed`, if there are any and this plan destroys its
+    /// cluster.
     pub(crate) fn not_destroyed<'p>(
         &self,
         failed: impl Iterator<Item = &'p Name>,

@@ -1,4 +1,4 @@
-//! What happens to each member.
+//! Compares the file with the live cluster, and decides what happens to each member.
 //!
 //! ```text
 //! live voters=(m1* m2 m3), wanted m1 m2 m4   ->   keep m1, keep m2, replace m3 by m4
@@ -24,18 +24,18 @@ use crate::topology::{DataPolicy, MemberSpec, Topology};
 use move_or_replace::{difference, refuse};
 use pair::{Pairing, pair};
 
-/// What happens to one member, or to two where one takes the other's place.
+/// The change to one member, or to two if one replaces the other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
-    /// What happens.
+    /// The kind of change.
     pub kind: ChangeKind,
     /// The plan's name for the live member, or for the new member if there is no live one.
     pub member: Name,
-    /// The live member.
+    /// The id of the live member, if there is one.
     #[serde(rename = "memberID")]
     pub member_id: Option<MemberId>,
-    /// The entry of the file that it becomes, or that takes its place.
+    /// The name of the file's entry that the member becomes, or that replaces it.
     pub entry: Option<Name>,
     /// The reason for the change.
     pub reason: Cow<'static, str>,
@@ -46,40 +46,40 @@ pub struct Change {
 #[serde(rename_all = "camelCase")]
 #[strum(serialize_all = "camelCase")]
 pub enum ChangeKind {
-    /// Nothing.
+    /// The member is unchanged.
     Keep,
-    /// It joins.
+    /// The member joins the cluster.
     Add,
-    /// It leaves.
+    /// The member leaves the cluster.
     Remove,
-    /// A new member takes its place.
+    /// A new member replaces the member.
     Replace,
-    /// It becomes a learner, which requires replacing it with a new member.
+    /// The voter becomes a learner, which requires replacing it with a new member.
     Demote,
-    /// It was added, and does not run or vote yet.
+    /// The member finishes its join: it was added, but does not run or vote yet.
     Finish,
-    /// It goes to another host, with its data.
+    /// The member moves to another host, with its data.
     Move,
-    /// Its peer URLs change.
+    /// The member's peer URLs change.
     Readdress,
-    /// Its name or its client URLs change.
+    /// The member's name or client URLs change.
     Rename,
-    /// Its etcd version changes.
+    /// The member's etcd version changes.
     Upgrade,
-    /// It is restarted as it is.
+    /// The member is restarted, and keeps its name and URLs.
     Restart,
 }
 
 /// Restarts and replacements requested on the command line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Requests {
-    /// `--restart NAME`.
+    /// The members that `--restart` names.
     pub restart: BTreeSet<Name>,
-    /// `--replace NAME`.
+    /// The members that `--replace` names.
     pub replace: BTreeSet<Name>,
 }
 
-/// Compares what is wanted with what is live: a change for every member, in the order of names. `drifted` are the
+/// Compares the file with the live cluster, and returns a change for every member, sorted by name. `drifted` are the
 /// members whose settings differ from the file.
 ///
 /// `Err` has every change that is refused, and every entry that cannot be matched unambiguously.
@@ -96,6 +96,7 @@ pub(crate) fn between(
             let member = leaving.or_else(|| entry.clone()).unwrap_or_default();
             Change { kind, member, member_id: old.map(|old| old.id), entry, reason }
         };
+
     let Pairing { kept, missing, mut surplus } = pair(topology, live)?;
     let mut refusals: Vec<_> = asked.unknown(topology).collect();
     let mut changes = Vec::new();
@@ -109,17 +110,20 @@ pub(crate) fn between(
         let refusal = refuse(wanted, old, kind, machine);
         refusals.extend(refusal.or_else(|| refuse_version(&wanted.name, old, topology, live)));
         changes.push(change(kind, reason, Some(wanted), Some(old)));
+
         // If the new member has already joined, the old one with the same name only needs removing.
         let replaced = surplus.extract_if(.., |other| other.name.as_ref() == Some(&wanted.name));
         let reason = "a new member has taken its place";
         changes.extend(replaced.map(|old| change(ChangeKind::Remove, reason, None, Some(old))));
     }
+
     for (wanted, old) in turnover(missing, surplus, live) {
         let (kind, reason) = match (wanted, old) {
             (_, None) => (ChangeKind::Add, "not in the cluster"),
             (None, _) => (ChangeKind::Remove, "not in the file"),
             _ => (ChangeKind::Replace, "the file has another member instead"),
         };
+
         // A member that is new or was down runs beside the old one for a while. If a running member stays, its own refusal
         // says the same.
         let beside = old.filter(|_| !keeps_a_version);
@@ -128,11 +132,13 @@ pub(crate) fn between(
         );
         changes.push(change(kind, reason, wanted, old));
     }
+
     refusals.extend(changes.iter().filter_map(|change| place_is_taken(change, topology, live)));
     changes.sort_by_key(|change| (change.entry.clone(), change.member.clone()));
     if refusals.is_empty() { Ok(changes) } else { Err(refusals) }
 }
 
+/// Refuses a `cluster.version` that this member cannot reach by a restart.
 fn refuse_version(
     name: &Name,
     old: &LiveMember,
@@ -141,7 +147,8 @@ fn refuse_version(
 ) -> Option<Finding> {
     let (from, to) = (old.version?, topology.cluster.version?);
     let is_back = live.version.is_some_and(|cluster| goes_back(cluster, from, to));
-    // `--downgrade` is of no use while another member is two minor versions away, whose refusal says what is.
+    // `--downgrade` would not help while another member is two minor versions away. That member's refusal has the right
+    // hint.
     let mut running = live.members.iter().filter_map(|member| member.version);
     let is_second = can_downgrade(from, to) && running.any(|other| !other.is_beside(to));
     unreachable_version(name, from, to).filter(|_| !is_back && !is_second)
@@ -156,6 +163,7 @@ fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> O
         .iter()
         .map(|member| &member.peer_urls)
         .chain(others.map(|entry| &entry.peer_urls));
+
     let (new, taken) = urls.flatten().find_map(|taken| {
         let is_alias = |new: &&Url| {
             let is_one_host = live.compare_hosts([*new], [taken]) == Machine::Same;
@@ -163,6 +171,7 @@ fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> O
         };
         Some((wanted.peer_urls.iter().find(is_alias)?, taken))
     })?;
+
     let message = format!(
         "{} cannot join at `{new}`: that is the same host and port as `{taken}`",
         wanted.name

@@ -28,7 +28,8 @@ pub(super) fn choose_trusted_data(
     Ok(())
 }
 
-/// The minority may have the right data, so an edit of the file alone does not remove it.
+/// Refuses to remove a member whose data differs, unless `--trust` is given or `--replace` names it. The minority may
+/// have the right data, so an edit of the file alone does not remove it.
 pub(super) fn check_consent(plan: &Document, asked: &Requests) -> Result<(), Finding> {
     let Some(divergence) = &plan.requires.divergence else { return Ok(()) };
     let differing = divergence.differing(&plan.base);
@@ -40,6 +41,7 @@ pub(super) fn check_consent(plan: &Document, asked: &Requests) -> Result<(), Fin
     if divergence.trust.is_some() || !plan.changes.iter().any(is_unasked) {
         return Ok(());
     }
+
     let help = Hint::when("to remove the differing members as the file says")
         .say("name a member that has the correct data")
         .run(Flag::Trust);
@@ -53,6 +55,7 @@ pub(super) fn warning(plan: &Document) -> Option<Finding> {
     if differing.iter().any(|member| plan.goal().members.contains_key(&plan.name(member))) {
         return Some(divergence.finding(live).into_warning());
     }
+
     let (kept, lost) = (names(divergence.trusted(live), ", "), names(differing, ", "));
     let why = if divergence.trust.is_some() { "as `--trust` says" } else { "the majority" };
     Finding::warning("W0338", format!("the cluster keeps the data of {kept} ({why})"))
@@ -95,9 +98,11 @@ impl Document {
     }
 }
 
+/// Adapts the graph's removals to data that differs or cannot be compared.
+///
 /// A member whose data differs is removed without waiting for its replacement. Data that may be the only copy of some
-/// keys is never wiped. That is the data of a member that may be alive and gives no hash, or is only silent, and, once a
-/// difference or an alarm is known, also that of a dead member.
+/// keys is renamed instead of wiped. This applies to a member that may be alive but gives no hash, to one that is only
+/// silent and, once a difference or an alarm is known, to a dead member.
 pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
     graph.retain_edges(|graph, edge| {
         let waiting = graph.edge_endpoints(edge).map(|(_, waiting)| &graph[waiting]);
@@ -105,6 +110,7 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
             sequence.wanted.is_none() && trust.differing.contains(&sequence.change.member)
         })
     });
+
     for sequence in graph.node_weights_mut() {
         let gives_no_hash = |live: &LiveMember| match live.health {
             Health::Healthy => live.role == Role::Learner,
@@ -116,6 +122,7 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
         let has_no_hash = sequence.live.is_some_and(gives_no_hash);
         let is_unproven =
             trust.refusal.is_some() && !trust.trusted.contains(&sequence.change.member);
+
         for step in &mut sequence.steps {
             if let Op::Wipe { at } = step.op()
                 && (has_no_hash || is_unproven)
@@ -128,7 +135,7 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &Trust) {
     }
 }
 
-/// The backup comes from a member with trusted data.
+/// Makes the backup step read from a member whose data is trusted.
 pub(super) fn back_up_trusted(steps: &mut [Step], trust: &Trust) {
     let backup = steps.iter_mut().find(|step| matches!(step.op(), Op::Backup { .. }));
     if let (Some(backup), Some(trusted)) = (backup, trust.trusted.first()) {

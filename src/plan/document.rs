@@ -48,12 +48,13 @@ pub struct Document {
     /// For a recovery after a power cut: what the survivors had received. If that is unchanged, `apply` need not wait.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(super) silence: Silence,
-    /// A saved plan has this in its requirements.
+    /// What the plan is for. It is not saved, but derived from the requirements and steps when a plan is read.
     #[serde(skip)]
     pub(super) purpose: Purpose,
 }
 
-/// What a program must not skip. It refuses a plan with a requirement that it does not know.
+/// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
+/// not know.
 // Each field is left out at its default, so that a new one changes no other plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -79,7 +80,7 @@ pub(crate) struct Requirements {
     /// `policy.allowOutage`: a restart stops all writes, because the cluster has fewer than three voters.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) restart_outage: bool,
-    /// Steps compact, defragment or disarm.
+    /// The plan has steps that compact, defragment or disarm an alarm.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) maintenance: bool,
     /// `topology` has `(withheld)` for values that look secret. They are read from the topology file.
@@ -120,13 +121,13 @@ pub(crate) struct Requirements {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct RebootMethod {
-    /// `driver.exec.reboot`.
+    /// The program that reboots a host: `driver.exec.reboot`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<Vec<String>>,
 }
 
 impl Document {
-    /// A plan from the parts that are saved.
+    /// Assembles a document from its saved parts, and derives its purpose.
     pub(super) fn new(mut plan: Plan, requires: Requirements, hosts: Option<HostSection>) -> Self {
         if requires.reboot.is_some() {
             plan.steps.iter_mut().for_each(|step| step.action.turn_into_reboot());
@@ -154,7 +155,7 @@ impl Document {
         matches!(self.purpose, Purpose::Recovery | Purpose::RollBack)
     }
 
-    /// The part that formats 2 and 3 have in common.
+    /// Returns the inner `Plan`, which is the part that formats 2 and 3 have in common.
     pub(crate) fn into_plan(self) -> Plan {
         self.plan
     }
@@ -182,7 +183,7 @@ impl Document {
         self.findings.iter().any(|finding| finding.code == code::STARTS_RESTORED_DATA)
     }
 
-    /// The path of the backup that the plan restores, if that gives up writes.
+    /// Returns the path of the backup that the plan restores, if the restore loses writes.
     pub(crate) fn lossy_backup(&self) -> Option<&str> {
         self.findings.iter().find(|finding| code::BACK_TO_BACKUP.contains(&&*finding.code))?;
         self.steps.iter().find_map(|step| match step.op() {
@@ -204,7 +205,7 @@ impl Document {
         Some(&self.hosts.as_ref()?.settings)
     }
 
-    /// What was seen on the hosts. `None`: they were not read.
+    /// Returns the facts of the hosts, or `None` if the hosts were not read.
     pub(crate) fn sites(&self) -> Option<&Sites> {
         Some(&self.hosts.as_ref()?.sites)
     }
@@ -214,17 +215,18 @@ impl Document {
         &self.requires
     }
 
-    /// Whether the flag or the policy lets a step take the quorum away.
+    /// Whether `--allow-outage` or `policy.allowOutage` lets a step suspend the quorum.
     pub fn allows_outage(&self) -> bool {
         self.limits.allow_outage || self.requires.restart_outage
     }
 
-    /// The silence that `recover` has waited for.
+    /// Returns the peer traffic that `recover` saw at the survivors. If it is unchanged, `apply` need not wait for
+    /// silence again.
     pub(crate) const fn silence(&self) -> &Silence {
         &self.silence
     }
 
-    /// What a run of this plan records in the cluster.
+    /// Builds the intent that a run of this plan stores in the cluster, so that an interrupted apply can be continued.
     pub fn intent(&self, restarted: Restarted) -> Intent {
         let changing = self.steps.iter().filter(|step| !self.changed_settings(step).is_empty());
         let names_settings = self.topology.members.iter().any(|entry| !entry.host.env.is_empty());

@@ -14,16 +14,16 @@ use crate::plan::{Plan, Step, invalid_settings, restart_outage};
 use crate::safety::{Limits, NamedEvidence, missed_floor};
 use crate::topology::Topology;
 
-/// The only form in which a plan can be edited.
+/// A plan under construction. This is the only form in which a plan can be edited.
 #[derive(Debug)]
 pub(crate) struct Draft(Document);
 
-/// What the planner of one kind of plan proposes.
+/// The steps that a planner proposes, before the safety rules have judged them.
 #[derive(Debug, Default)]
 pub(super) struct Proposal {
     pub purpose: Purpose,
     pub steps: Vec<Step>,
-    /// These warnings are added only if the rule book allows the steps.
+    /// Warnings that are added to the plan only if the safety rules allow the steps.
     pub warnings: Vec<Finding>,
 }
 
@@ -38,6 +38,7 @@ impl Draft {
             findings: request.warnings.clone(),
             ..Plan::default()
         };
+
         let bootstrap = matches!(request.task, Task::Bootstrap);
         let reboot =
             request.reboots().then(|| RebootMethod { program: request.reboot_program.clone() });
@@ -47,6 +48,7 @@ impl Draft {
             ssh_access: request.access.clone(),
             ..Requirements::default()
         };
+
         Self(Document {
             extras_digest: request.extras_digest(),
             min_healthy_time: request.min_healthy_time,
@@ -54,7 +56,7 @@ impl Draft {
         })
     }
 
-    /// A plan whose findings are to be edited.
+    /// Turns a plan back into a draft, so that its findings can be edited.
     pub(super) const fn of(plan: Document) -> Self {
         Self(plan)
     }
@@ -79,6 +81,7 @@ impl Draft {
             self.plan.push_judged(step, &evidence)?;
         }
         self.derive_fields();
+
         // Upkeep ends with the members that it began with.
         let floor = missed_floor(&self.first_stage(), self.goal(), &self.limits)
             .filter(|_| self.purpose() != Purpose::Upkeep);
@@ -87,7 +90,7 @@ impl Draft {
         Ok(())
     }
 
-    /// What the rules know from the plan alone.
+    /// Returns the evidence for the safety rules that the plan itself contains: the trusted data and the outage policy.
     pub(super) fn planned_evidence(&self) -> NamedEvidence {
         NamedEvidence {
             trust: self.planned_trust(),
@@ -112,9 +115,10 @@ impl Draft {
         self.plan.merge_warnings(warnings);
     }
 
-    /// Fills in what follows from the steps and findings, and gives the plan its id.
+    /// Finishes the plan: derives its summary and requirements from the steps and findings, and computes its ids.
     pub(super) fn seal(mut self) -> Document {
         self.derive_fields();
+
         let is_new_maintenance =
             |op: Op<'_>| op.channel() == Channel::Maintenance && !matches!(op, Op::Backup { .. });
         self.requires = Requirements {
@@ -129,10 +133,11 @@ impl Draft {
         };
         self.restarts_stalled_learners = self.topology.driver.capabilities().sees_snapshots
             && self.steps.iter().any(|step| self.is_first_start_of_learner(step));
+
         self.0.with_change_id().with_id()
     }
 
-    /// Empties the list of steps. The first stage depends on the purpose.
+    /// Sets the purpose, clears the steps, and resets the first stage, which depends on the purpose.
     fn begin(&mut self, purpose: Purpose) {
         self.purpose = purpose.for_cluster(&self.base);
         self.plan.steps.clear();
@@ -141,15 +146,16 @@ impl Draft {
 }
 
 impl Document {
-    /// A new plan, with a finding that is known only once the other clusters are planned too.
+    /// Returns this plan with one more finding and a new id. Used for findings that are known only once all clusters
+    /// are planned.
     pub(crate) fn with_finding(self, finding: Finding) -> Self {
         let mut draft = Draft(self);
         draft.add([finding]);
         draft.seal()
     }
 
-    /// The plan as `apply` shows it, with what it has found since the plan was made. It keeps its id. A recomputed loss
-    /// replaces the saved one.
+    /// Returns the plan as `apply` shows it: with the same id, but with the warnings and host facts found since
+    /// planning. A new warning about lost writes replaces the saved one.
     pub(crate) fn as_checked(&self, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Self {
         let mut shown = Self { hosts: self.hosts.clone().or(hosts), ..self.clone() };
         let is_loss = |finding: &Finding| code::BACK_TO_BACKUP.contains(&&*finding.code);

@@ -11,12 +11,12 @@ use crate::topology::Topology;
 /// How many of the other files a finding names.
 const NAMED: usize = 3;
 
-/// What is known about which cluster a file describes.
+/// The id and the addresses by which the cluster of a topology file is recognized.
 #[derive(Debug)]
 pub(crate) struct ClusterIdentity {
     file: String,
     id: Option<ClusterId>,
-    /// Each as `host:port`.
+    /// The cluster's peer addresses, client addresses and endpoints, each as `host:port`.
     addresses: BTreeSet<String>,
 }
 
@@ -32,7 +32,7 @@ impl ClusterIdentity {
         Self { file: file.to_owned(), id: topology.cluster.id, addresses }
     }
 
-    /// Adds the cluster that has answered, unless the file's `cluster.id` rejects it.
+    /// Adds the id and peer addresses of the live cluster, unless the file has a different `cluster.id`.
     pub(crate) fn add_observed(&mut self, live: &Observation) {
         self.id = self.id.or(live.cluster_id.known());
         if self.id == Some(live.cluster_id) {
@@ -41,7 +41,8 @@ impl ClusterIdentity {
         }
     }
 
-    /// Names the other files for this cluster, if there are any.
+    /// Returns a finding that names the other files for this cluster, if there are any. `refuses` makes it a refusal
+    /// instead of a warning.
     pub(crate) fn duplicates<'o>(
         &self,
         all: impl Iterator<Item = &'o Self>,
@@ -52,6 +53,7 @@ impl ClusterIdentity {
         if evidence.is_empty() {
             return None;
         }
+
         let message = format!("`{}` is not the only file for its cluster", self.file);
         let finding = if refuses {
             Finding::refusal("E0142", message)
@@ -63,7 +65,8 @@ impl ClusterIdentity {
         Some(finding.details(evidence).help(help))
     }
 
-    /// The ids decide if both are known: separate networks may use the same addresses.
+    /// Describes the id or address that shows `other` to be the same cluster, if any. The ids decide if both are known:
+    /// separate networks may use the same addresses.
     fn overlap(&self, other: &Self) -> Option<String> {
         let file = &other.file;
         if let Some((id, other_id)) = self.id.zip(other.id) {

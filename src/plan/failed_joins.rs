@@ -8,7 +8,8 @@ use crate::plan::draft::Draft;
 use crate::plan::request::Request;
 use crate::plan::{Plan, Step};
 
-/// Records the policy as a requirement for `apply`. A plan in which no learner joins is left unchanged.
+/// Records `policy.onFailedJoin: remove` as a requirement for `apply`. A plan in which no learner joins is left
+/// unchanged.
 pub(super) fn require_removal(draft: &mut Draft, request: &Request) {
     if !request.removes_failed_joins || !draft.steps.iter().any(|step| draft.is_join(step)) {
         return;

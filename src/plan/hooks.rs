@@ -4,7 +4,8 @@
 //! install -> check the host -> beforeStop -> beforeReboot -> observe, judge -> the step -> afterStart
 //! ```
 //!
-//! `install_hook.rs` says when `install` is due. The plan shows this for the cluster as it was planned, and a run asks the same functions about the cluster as it is.
+//! `install_hook.rs` decides when `install` is due. The plan shows the hooks for the cluster as it was planned. A run
+//! calls the same functions with the current state of the cluster.
 
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
@@ -23,7 +24,7 @@ use crate::topology::{Hook, Hooks};
 /// One call of a hook.
 #[derive(Clone, Debug)]
 pub struct HookCall {
-    /// Which hook.
+    /// The hook to run.
     pub hook: Hook,
     /// The version that `install` is to provide.
     pub version: Option<Version>,
@@ -41,6 +42,7 @@ pub(super) fn require(draft: &mut Draft, hooks: &Hooks, evidence: &Evidence) {
     if draft.is_recovery() || draft.purpose() == Purpose::Destroy {
         return;
     }
+
     let waiting =
         draft.base.members.iter().filter(|member| evidence.out_of_service.contains(&member.id));
     let waiting = waiting.filter(|_| hooks.program(Hook::AfterStart).is_some()).map(|member| {
@@ -51,6 +53,7 @@ pub(super) fn require(draft: &mut Draft, hooks: &Hooks, evidence: &Evidence) {
         .detail("`apply` runs it once that member is healthy, even if there are no changes")
     });
     let waiting: Vec<_> = waiting.collect();
+
     let reinstalls = |step: &Step| step.op().starts() && !evidence.installs.0.is_empty();
     let has_work = draft
         .steps
@@ -89,7 +92,8 @@ impl Document {
         serves && (op.starts() || matches!(op, Op::Promote | Op::Defragment { .. }))
     }
 
-    /// Whether `afterStart` may run for a member. A learner that is to vote takes no clients yet.
+    /// Whether a member is ready for clients, so that `afterStart` may run for it. A learner that is to vote takes no
+    /// clients yet.
     pub(crate) fn is_fit_for_service(&self, member: &LiveMember) -> bool {
         let wanted = self.topology.member(&self.name(member)).map(|entry| entry.role);
         member.health == Health::Healthy

@@ -1,5 +1,7 @@
-//! etcd cannot listen on a host name, so the default for one is `0.0.0.0`. This keeps a driver that does not see the
-//! hosts from opening a member that wide, or warns. Over ssh, `host_settings/listeners.rs` does so from the facts.
+//! Listen addresses for members that advertise a host name.
+//!
+//! etcd cannot listen on a name, so the default is `0.0.0.0`. For drivers that do not read the hosts, this module keeps
+//! the old address, or warns. For the `ssh` driver, see `host_settings/listeners.rs`.
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
@@ -9,8 +11,10 @@ use crate::plan::Plan;
 use crate::plan::diff::Change;
 use crate::topology::{DriverKind, MemberSpec};
 
-/// For a driver that does not see the host: an entry whose new host names stand for the addresses that the member has
-/// advertised so far goes on listening on those.
+/// Returns `entry` with its default wildcard listeners narrowed to the address that the member advertised `before`, if
+/// its new host name resolves to that address.
+///
+/// Used for drivers that do not read the host.
 pub(super) fn keeping_addresses(
     mut entry: MemberSpec,
     before: &LiveMember,
@@ -31,6 +35,7 @@ pub(super) fn keeping_addresses(
             &before.client_urls,
         ),
     ];
+
     for (key, listeners, advertised, before) in sides {
         let names = advertised.iter().filter_map(|url| live.addresses.get(&url.canonical_host()));
         let kept = names
@@ -61,6 +66,7 @@ pub(super) fn listens_wider(plan: &Plan, change: &Change) -> Option<Finding> {
         DriverKind::Manual if kept.is_some() => return None,
         DriverKind::Manual | DriverKind::Process | DriverKind::Exec => {}
     }
+
     let warning = listens_everywhere(&entry.name).detail("etcd cannot listen on a host name");
     let kept = kept.map(|live| keeping_addresses(entry.clone(), live, &plan.base));
     if kept.is_some_and(|kept| kept.guessed_listeners().next().is_none()) {

@@ -52,6 +52,8 @@ pub(crate) struct StartSettings {
 }
 
 impl StartSettings {
+    /// Computes the settings for a job's start. `model` is the peer that a member inherits from if it is new on its
+    /// host.
     pub(crate) fn new(job: &Job, facts: &HostFacts, model: Option<&SettingsSource<'_>>) -> Self {
         let settings = job.settings().into_iter();
         let mut values: Values =
@@ -64,6 +66,7 @@ impl StartSettings {
         }
         secret_values::withhold(&mut values);
         translate_directories(&mut values, facts);
+
         let model = model.filter(|_| job.arrives());
         let inherited = match model {
             Some(model) => model.reverting(&job.managed.dropped, &Values::new()).inherited(facts),
@@ -73,6 +76,7 @@ impl StartSettings {
         for (key, value) in inherited {
             values.entry(key).or_insert(value);
         }
+
         let asked = job.entry.iter().flat_map(variables).map(|(key, _)| key).collect();
         let mut wanted =
             Self { values, asked, peer_syntax: model.and_then(SettingsSource::syntax) };
@@ -112,7 +116,8 @@ impl StartSettings {
         changes.collect()
     }
 
-    /// The originals that this start keeps. A new member takes those of the peer that it inherits from.
+    /// Returns the host's original values of the managed settings, which this start saves. A new member takes the
+    /// originals of the peer that it inherits from.
     pub(crate) fn originals(
         &self,
         job: &Job,
@@ -143,8 +148,10 @@ impl StartSettings {
         originals
     }
 
-    /// A voter no longer needs the startup probe of a learner, which would hide a hanging start for a day. It gets the
-    /// longest probe of its peers. No start depends on this, so a plan without it is not stale.
+    /// Shortens a restarting voter's startup probe to the longest normal one among its peers.
+    ///
+    /// The probe that it got as a learner would hide a hanging start for a day. No start depends on this, so a plan
+    /// without it is not stale.
     pub(crate) fn restore_startup_probe(&mut self, job: &Job, facts: &HostFacts, hosts: &Sites) {
         let failures = |facts: &HostFacts| startup_failures(&facts.settings()?);
         let votes =
@@ -157,12 +164,14 @@ impl StartSettings {
         }
     }
 
+    /// Extends the startup probe of a new member, and selects the image for a change of version.
     fn add_container_settings(&mut self, job: &Job, facts: &HostFacts) {
         let effective = self.effective(facts);
         let failures = startup_failures(&effective);
         if job.is_new() && failures.is_some_and(|failures| failures < STARTUP_FAILURES) {
             self.values.insert(Key::STARTUP_FAILURES, STARTUP_FAILURES.to_string());
         }
+
         let (Op::Restart { version: Some(version), .. }, Some(image)) =
             (job.op(), effective.get(&Key::IMAGE))
         else {
@@ -214,6 +223,7 @@ fn translate_directories(values: &mut Values, facts: &HostFacts) {
     {
         path.clone_from(own);
     }
+
     let Some(mounts) = facts.supervisor.mounts() else { return };
     for key in [Key::DATA_DIR, Key::WAL_DIR] {
         let Some(path) = values.get_mut(&key).filter(|value| Some(&**value) != stored.get(&key))
@@ -232,10 +242,12 @@ fn image_for(image: &str, version: Version, present: &[String]) -> String {
     let name = image.split('@').next().unwrap_or(image);
     let (repository, tag) =
         name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((name, ""));
+
     let tags = present.iter().filter(|other| image_version(other) == Some(version));
     let tags = tags.filter_map(|other| other.rsplit_once(':'));
     let found =
         tags.filter(|(other, _)| is_same_image(other, repository)).map(|(_, tag)| tag).max();
+
     let alike = || match image_version(image) {
         Some(old) => tag.replace(&old.to_string(), &version.to_string()),
         None => version.to_string(),

@@ -1,4 +1,4 @@
-//! Before which steps the hook `install` runs, and which restarts an earlier call of it makes necessary.
+//! Decides before which steps the `install` hook runs, and which members must restart because it ran earlier.
 //!
 //! The installed version is never inferred from the running one. The hook runs unless the member runs the wanted version
 //! and no earlier call may have left another.
@@ -15,14 +15,16 @@ use crate::plan::draft::Draft;
 use crate::plan::job::Job;
 use crate::topology::Hook;
 
-/// Makes a member restart that would otherwise be left with an untried etcd. A plan that removes a member is left as it
-/// is, so that no hook can block that removal.
+/// Adds a restart for each unchanged member on whose host the hook may have installed an etcd that has never run.
+///
+/// A plan that removes a member is left as it is, so that no hook can block that removal.
 pub(super) fn restart_where_untried(draft: &mut Draft, untried: &Installs) {
     if draft.topology.cluster.version.is_none()
         || draft.changes.iter().any(|change| change.kind.removes())
     {
         return;
     }
+
     let plan = &mut draft.plan;
     for change in plan.changes.iter_mut().filter(|change| change.kind == ChangeKind::Keep) {
         let member = change.member_id.and_then(|id| plan.base.member(id));
@@ -33,7 +35,8 @@ pub(super) fn restart_where_untried(draft: &mut Draft, untried: &Installs) {
     }
 }
 
-/// Has the hook run before each start on a host with an untried etcd, and warns of the members that keep one.
+/// Requires the `install` hook before each start on a host whose installed etcd may never have run. Warns of the
+/// members that the plan leaves in that state.
 pub(super) fn require(draft: &mut Draft, untried: &Installs) {
     let is_untried = |step: &&Step| match step.op() {
         Op::Start { at } | Op::Restart { at, .. } => untried.0.contains_key(&at.host),
@@ -47,6 +50,7 @@ pub(super) fn require(draft: &mut Draft, untried: &Installs) {
             .filter(|step| draft.version_to_install(step).is_none());
         draft.requires.reinstall = steps.map(|step| step.action.member.clone()).collect();
     }
+
     let is_settled = |member: &LiveMember| {
         let mut own = draft.steps.iter().filter(|step| step.member_id == Some(member.id));
         own.any(|step| step.op() == Op::Remove || draft.version_to_install(step).is_some())
@@ -56,11 +60,12 @@ pub(super) fn require(draft: &mut Draft, untried: &Installs) {
 }
 
 impl Document {
-    /// The version that the hook provides before this step, if it runs there.
+    /// Returns the version that the `install` hook installs before this step, or `None` if the hook does not run there.
     pub(crate) fn version_to_install(&self, step: &Step) -> Option<Version> {
         if self.hooks().program(Hook::Install).is_none() || !step.op().applies_settings() {
             return None;
         }
+
         let wanted = step.op().started_version(self.topology.cluster.version)?;
         let existing = step.member_id.and_then(|id| self.base.member(id));
         let may_change = existing.is_some_and(|member| {
@@ -71,13 +76,14 @@ impl Document {
         (may_change || self.requires.reinstall.contains(&step.action.member)).then_some(wanted)
     }
 
-    /// Whether the hook provides the etcd of this job, so that it cannot be checked before the first step.
+    /// Whether the `install` hook provides the etcd binary for this job, so that it cannot be checked before the first
+    /// step.
     pub fn awaits_install(&self, job: &Job) -> bool {
         let step = self.steps.iter().find(|step| Some(step.id) == job.step);
         step.is_some_and(|step| self.version_to_install(step).is_some())
     }
 
-    /// The newer version that the hook puts back if the older one fails in this step.
+    /// For a step that downgrades, returns the version that the `install` hook reinstalls if the older one fails.
     pub(crate) fn version_to_put_back(&self, step: &Step) -> Option<Version> {
         let older = self.version_to_install(step)?;
         // A member that an earlier attempt at the downgrade has left down does not say what it ran.

@@ -36,7 +36,7 @@ impl ProblemsByMember {
     }
 }
 
-/// The headline of a problem that does not refuse a plan.
+/// Builds the warning, without details, for a problem that does not refuse a plan.
 pub(crate) fn warning(problem: &SettingProblem, members: &str) -> Finding {
     let (code, consequence) = match problem.effect {
         SettingEffect::Exits => (code::HARMFUL_SETTING, "is likely to keep etcd from starting"),
@@ -50,7 +50,8 @@ pub(crate) fn warning(problem: &SettingProblem, members: &str) -> Finding {
     Finding::warning(code, format!("a setting of {members} {consequence}"))
 }
 
-/// The warnings of `validate`. Loading the file has already checked the types of its values.
+/// Returns the warnings that `validate` prints about the file's settings. Loading the file has already checked the
+/// types of its values.
 pub(crate) fn problems_in(topology: &Topology) -> Vec<Finding> {
     let (mut fatal, mut others) = (BTreeSet::new(), ProblemsByMember::default());
     for entry in &topology.members {
@@ -91,7 +92,7 @@ pub(super) fn refusals(plan: &Document) -> Vec<Finding> {
     findings.into_iter().map(|finding| advise_explicit_value(finding, &restored)).collect()
 }
 
-/// Adds to a refusal how to avoid the originals that may have caused it.
+/// Adds to a refusal which original settings the plan restores, and a hint to override them in case they are the cause.
 pub(super) fn advise_explicit_value(finding: Finding, restored: &Values) -> Finding {
     let names: Vec<_> = restored.keys().map(Key::as_str).collect();
     if names.is_empty() || finding.severity == Severity::Warning {
@@ -102,7 +103,7 @@ pub(super) fn advise_explicit_value(finding: Finding, restored: &Values) -> Find
         .help("if an original is the cause, give that setting an explicit value in the file, or `\"\"` to remove it")
 }
 
-/// Warns of the remaining problems, for a plan whose hosts were not read.
+/// Warns of the problems with settings that do not make a start fail. Used if the hosts were not read.
 pub(super) fn warnings(plan: &Document) -> Vec<Finding> {
     PlannedStarts::judge(plan).tolerated.findings(warning)
 }
@@ -128,6 +129,7 @@ impl PlannedStarts {
         starts
     }
 
+    /// Records each problem with a member's settings as failing or tolerated.
     fn add(&mut self, plan: &Document, entry: &MemberSpec) {
         let running_version = plan.base.members.iter().filter_map(|member| member.version).max();
         let version = plan.topology.cluster.version.or(running_version);
@@ -199,6 +201,7 @@ fn is_introduced(
     if matches!(plan.purpose(), Purpose::Recovery | Purpose::RollBack) {
         return false;
     }
+
     // Without a record, only the host can tell.
     if plan.settings_base().is_none() {
         return !plan.topology.driver.capabilities().probes_hosts
@@ -212,6 +215,7 @@ fn is_introduced(
     !before.problems().contains(problem)
 }
 
+/// Whether the plan stops this running member to give it settings that may be new. Always false in a recovery.
 fn stops_for_new_settings(plan: &Document, entry: &MemberSpec) -> bool {
     !plan.is_recovery()
         && plan.steps_of(&entry.name).any(|step| {

@@ -25,19 +25,19 @@ pub struct Job {
     pub plan: Option<String>,
     /// The step's number. `None`: the job belongs to no step.
     pub step: Option<usize>,
-    /// The member, as the plan calls it.
+    /// The member's name in the plan.
     pub member: Name,
-    /// What is done to it.
+    /// The operation to perform on the host.
     pub task: HostTask,
-    /// What the task is part of.
+    /// The larger operation that the task belongs to, such as a bootstrap or a restore.
     pub kind: JobKind,
     /// The member as the cluster lists it, or did before it was removed. `None`: it is not listed yet.
     pub live: Option<LiveMember>,
-    /// Its entry in the topology file. `None`: the member is being removed.
+    /// The member's entry in the topology file. `None`: the member is being removed.
     pub entry: Option<MemberSpec>,
     /// The listeners that a start closes, because the file has dropped them.
     pub closes: Urls,
-    /// The settings whose originals a start keeps or restores.
+    /// The settings whose original values on the host a start saves or restores.
     pub managed: ManagedSettings,
     /// Every member that the cluster lists, including this one, each with a unique name.
     pub members: Vec<(Name, Urls)>,
@@ -45,7 +45,7 @@ pub struct Job {
     pub cluster: Option<ClusterId>,
 }
 
-/// What a job is part of. That decides whose data it may find, and how its member starts.
+/// The larger operation that a job belongs to. It decides whose data the job may find, and how its member starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JobKind {
     /// A change of a cluster that exists.
@@ -71,6 +71,7 @@ impl Job {
         let task = step.action.host_task()?;
         let member = &step.action.member;
         let entry = plan.topology.member(member);
+
         // The replaced member may have the same peer URLs, so skip members that predate the plan.
         let joined = |live: &&LiveMember| {
             let is_there = entry.is_some_and(|entry| entry.peer_urls == live.peer_urls);
@@ -80,6 +81,7 @@ impl Job {
             Some(id) => live.member(id).or_else(|| plan.base.member(id)),
             None => live.members.iter().find(joined),
         };
+
         let job = Self {
             plan: Some(plan.plan_id.clone()),
             step: Some(step.id),
@@ -95,6 +97,7 @@ impl Job {
             cluster: Some(live.cluster_id),
             kind: JobKind::of_step(plan, step),
         };
+
         let restores =
             plan.steps.iter().take(step.id).filter(|earlier| earlier.action.member == *member);
         Some(restores.fold(job, |job, step| job.restored(step.op())))
@@ -105,10 +108,12 @@ impl Job {
         if let Some(step) = plan.steps.iter().find(|step| step.action == *action) {
             return Self::for_step(plan, step, live);
         }
+
         if let Op::Stop { .. } = action.op() {
             let join = plan.steps_of(&action.member).find(|step| plan.is_join(step))?;
             return Self::for_step(plan, &Step { action: action.clone(), ..join.clone() }, live);
         }
+
         let is_move = |step: &&Step| matches!(step.op(), Op::MoveData { .. });
         let step = plan.steps_of(&action.member).find(is_move)?;
         let job = Self { task: action.host_task()?, ..Self::for_step(plan, step, live)? };
@@ -133,6 +138,7 @@ impl Job {
             let (peer_urls, client_urls) = (member.peer_urls.clone(), member.client_urls.clone());
             MemberSpec { peer_urls, client_urls, ..entry }
         });
+
         Self {
             plan: Some(plan.plan_id.clone()),
             step: step.map(|step| step.id),
@@ -199,7 +205,7 @@ impl Job {
         self.task.place()
     }
 
-    /// Where the member is before the job.
+    /// The member's location before the job. For a move, this is the source.
     pub(crate) fn origin(&self) -> &DataLocation {
         if let Op::MoveData { from, .. } = self.op() { from } else { self.place() }
     }
@@ -285,15 +291,16 @@ impl Job {
         Self { task: HostTask::Restart { at: self.place().clone(), version: None }, ..self.clone() }
     }
 
-    /// If this job starts a member that joins, and `live` shows that `owner` has been removed from its cluster, returns
-    /// the job that renames that member's data.
+    /// Returns the job that renames the data of `owner` before this job's new member starts in its place. Returns
+    /// `None` unless `live` shows that `owner` was removed from the cluster.
     pub(crate) fn put_aside_removed(&self, owner: Owner, live: &Observation) -> Option<Self> {
         // Only a quorum knows all members.
         let is_removed = live.standing().has_quorum() && live.member(owner.member).is_none();
         self.put_aside_before_join(owner).filter(|_| is_removed)
     }
 
-    /// The same for an owner that is known to be no member. Data of another cluster is never renamed.
+    /// Like `put_aside_removed`, for an `owner` that is already known not to be a member. Data of another cluster is
+    /// never renamed.
     pub(crate) fn put_aside_before_join(&self, owner: Owner) -> Option<Self> {
         let joins = self.starts() && self.is_new() && !self.replaces_cluster();
         (joins && self.cluster == Some(owner.cluster)).then(|| Self {
@@ -310,9 +317,10 @@ impl Job {
         matches!(self.op(), Op::Stop { .. }) || self.stop_before().is_some()
     }
 
-    /// Outside a recovery, `putAside` quarantines the data of a removed member, which may differ from the others'.
-    /// Returns the suffix of the directory's new name. The suffix is not a cluster id, so a recovery never restores
-    /// from this data.
+    /// Returns the suffix for the renamed directory, if this job quarantines the data of a removed member.
+    ///
+    /// Outside a recovery, `putAside` keeps such data because it may differ from the others'. The suffix is not a
+    /// cluster id, so a recovery never restores from this data.
     pub(crate) fn quarantine_suffix(&self) -> Option<String> {
         let Op::PutAside { cluster, .. } = self.op() else { return None };
         let is_quarantine = !self.replaces_cluster() && self.cluster == Some(cluster);
@@ -332,6 +340,7 @@ impl Job {
             // Match the data of any member of the lost cluster.
             (member, cluster) = (None, Some(lost));
         }
+
         let mut bytes = Vec::new();
         for (field, id) in [(1, member), (2, cluster.map(|cluster| cluster.0))] {
             if let Some(id) = id {
@@ -354,6 +363,7 @@ impl Job {
         let place = self.place();
         let mut settings = BTreeMap::from([("ETCD_NAME".to_owned(), self.name().to_string())]);
         let mut set = |name: &str, value: String| settings.insert(name.to_owned(), value);
+
         if let Some(entry) = &self.entry {
             for (name, value) in variables(entry) {
                 set(name.as_str(), value);
@@ -362,16 +372,19 @@ impl Job {
             set("ETCD_LISTEN_CLIENT_URLS", entry.host.listen_client_urls.to_string());
             set("ETCD_ADVERTISE_CLIENT_URLS", entry.client_urls.to_string());
             set("ETCD_INITIAL_ADVERTISE_PEER_URLS", entry.peer_urls.to_string());
+
             let others = self.members.iter().filter(|(name, _)| *name != self.member);
             let others = others.map(|(name, urls)| (name, urls));
             let members = others.chain([(&entry.name, &entry.peer_urls)]);
             let urls = members.flat_map(|(name, urls)| urls.iter().map(move |url| (name, url)));
             let cluster: Vec<_> = urls.map(|(name, url)| format!("{name}={url}")).collect();
             set("ETCD_INITIAL_CLUSTER", cluster.join(","));
+
             // With `new`, etcd itself refuses to start a member that has lost its data.
             let joins = self.cluster.is_some() && self.is_new() && !self.begins_a_cluster();
             set("ETCD_INITIAL_CLUSTER_STATE", if joins { "existing" } else { "new" }.to_owned());
         }
+
         for (name, value) in [("ETCD_DATA_DIR", &place.data_dir), ("ETCD_WAL_DIR", &place.wal_dir)]
         {
             if let Some(value) = value {
@@ -416,7 +429,8 @@ fn listed_members(plan: &Document, live: &Observation) -> Vec<(Name, Urls)> {
     members.map(|(name, member)| (name, member.peer_urls)).collect()
 }
 
-/// A driver that probes the host chooses the listeners by its facts.
+/// Returns `entry`, adjusted so that an existing member keeps its listen addresses. The entry is unchanged for a driver
+/// that probes hosts, which chooses the listeners from the host's facts.
 fn with_listeners(entry: MemberSpec, plan: &Document, member: Option<MemberId>) -> MemberSpec {
     match member.and_then(|id| plan.base.member(id)) {
         Some(before) if !plan.topology.driver.capabilities().probes_hosts => {
@@ -426,7 +440,7 @@ fn with_listeners(entry: MemberSpec, plan: &Document, member: Option<MemberId>) 
     }
 }
 
-/// The first member of a bootstrap gets the token that its ids are derived from.
+/// Adds the cluster token to the entry of a bootstrap's first member. etcd derives the ids from that token.
 fn with_token(mut entry: MemberSpec, plan: &Document, step: &Step) -> MemberSpec {
     let token = plan.bootstrap_token().filter(|_| step.member_id.is_some());
     entry.host.env.extend(token.map(|token| ("ETCD_INITIAL_CLUSTER_TOKEN".to_owned(), token)));

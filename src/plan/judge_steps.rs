@@ -1,4 +1,4 @@
-//! Puts the steps of a plan before the rule book, together with the evidence of an observation.
+//! Checks the steps of a plan against the safety rules, using the evidence of a recording.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,14 @@ use crate::plan::document::Document;
 use crate::safety::{NamedEvidence, judge};
 
 impl Document {
-    /// A recording as the rules see it, with the names that this plan gives to members.
+    /// Converts a recording into evidence for the safety rules, with the names that this plan gives to members.
     pub(crate) fn named_evidence(&self, seen: &Recording) -> NamedEvidence {
         let mut live = seen.live.clone();
         // A busy member does not report its quota in every observation.
         for member in &mut live.members {
             member.quota = member.quota.or_else(|| self.base.member(member.id)?.quota);
         }
+
         let untried =
             live.members.iter().filter(|member| seen.evidence.installs.of(member).is_some());
         NamedEvidence {
@@ -50,6 +51,7 @@ impl Document {
     pub(crate) fn judge_remaining_steps(&self, seen: &Recording) -> Vec<Finding> {
         let mut evidence = NamedEvidence { databases: None, ..self.named_evidence(seen) };
         let rest = self.rest(&seen.live);
+
         let (mut warnings, mut refusals) = (Vec::new(), Vec::new());
         for (step, before) in rest.steps.iter().zip(&rest.stages) {
             match judge(before, &step.action, &evidence, &self.limits) {
@@ -58,6 +60,7 @@ impl Document {
             }
             evidence.forget_after(&step.action);
         }
+
         warnings.retain(|found| self.findings.iter().all(|known| known.code != found.code));
         let mut findings = if refusals.is_empty() { warnings } else { refusals };
         let mut codes = BTreeSet::new();

@@ -111,6 +111,7 @@ fn changes_members_or_version(plan: &Document) -> bool {
             || old.peer_urls != new.peer_urls
             || (!old.client_urls.is_empty() && old.client_urls != new.client_urls)
     });
+
     (changes_name_or_urls && applies_members(plan))
         || new_version(plan).is_some()
         || group_hint(plan).is_some()

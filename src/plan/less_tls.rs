@@ -1,4 +1,5 @@
-//! Warns of a start that takes TLS or the check of certificates from a member, or lets one join with less than its peers.
+//! Warns of a start that turns off a member's TLS or certificate checks, or adds a member with weaker TLS than its
+//! peers.
 
 use std::collections::BTreeSet;
 
@@ -18,10 +19,12 @@ const CLIENT_URLS: [&str; 3] =
     ["ETCD_ADVERTISE_CLIENT_URLS", "ETCD_LISTEN_CLIENT_URLS", "ETCD_LISTEN_CLIENT_HTTP_URLS"];
 const PEER_URLS: [&str; 2] = ["ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_LISTEN_PEER_URLS"];
 
-/// Either setting makes etcd demand a certificate (`ServerConfig` in its `transport`).
+/// The settings that turn on the check of client certificates. Either setting makes etcd demand a certificate
+/// (`ServerConfig` in its `transport`).
 const CLIENT_CHECK: [&str; 2] = ["ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH"];
 const PEER_CHECK: [&str; 2] = ["ETCD_PEER_TRUSTED_CA_FILE", "ETCD_PEER_CLIENT_CERT_AUTH"];
 
+/// A TLS protection of a member. It is displayed as the connections that the member accepts without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter, strum::Display)]
 enum Protection {
     #[strum(to_string = "clients without TLS")]
@@ -34,7 +37,7 @@ enum Protection {
     PeerCheck,
 }
 
-/// For a start with these settings, in a plan whose hosts were read.
+/// Warns if a start with these `values` weakens TLS, compared with the settings that were read from the hosts.
 pub(super) fn on_hosts(
     plan: &Document,
     hosts: &Sites,
@@ -45,6 +48,7 @@ pub(super) fn on_hosts(
         let facts = hosts.of_member(member.id)?.facts().ok()?;
         Some(with_urls(facts.running().cloned().or(facts.settings())?, member))
     };
+
     let models = models(plan, job, job.is_new());
     let mut before: Vec<_> = models.iter().copied().filter_map(present).collect();
     if before.is_empty() {
@@ -53,7 +57,8 @@ pub(super) fn on_hosts(
     warning(job, job.is_new(), &before, values)
 }
 
-/// For the starts on hosts that were not read: by the file, the member list and the record of settings.
+/// Warns of the starts that weaken TLS on hosts that were not read, judging by the file, the member list and the
+/// recorded settings.
 pub(super) fn in_file(
     plan: &Document,
     record: &GivenSettings,
@@ -64,18 +69,20 @@ pub(super) fn in_file(
     if all.all(|url| !url.is_https()) {
         return Vec::new();
     }
+
     let of_start = |job: &Job| {
         let asked = settings_of(job.entry.as_ref()?);
-        // Only the driver `process` has no settings besides those of the file.
+        // Only the `process` driver has no settings besides those of the file.
         let is_all = plan.topology.driver.capabilities().runs_locally;
         let is_recorded = job.live.iter().any(|live| record.0.contains_key(&live.id));
         let of_peers = job.is_new() || (is_all && !is_recorded && plan.base.members.len() > 1);
+
         let present = |member: &LiveMember| {
             let entry = plan.topology.member(&plan.name(member)).filter(|_| of_peers);
             let mut values = entry.map(settings_of).unwrap_or_default();
             let recorded = record.0.get(&member.id).into_iter().flatten();
             values.extend(recorded.filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
-            // Nobody turns off what is off, so without a record the check counts as on.
+            // A file would not turn off a check that is already off, so without a record the check counts as on.
             for key in CLIENT_CHECK.into_iter().chain(PEER_CHECK).map(Key::named) {
                 if asked.contains_key(&key) {
                     values.entry(key).or_insert_with(|| "true".to_owned());
@@ -83,12 +90,14 @@ pub(super) fn in_file(
             }
             with_urls(values, member)
         };
-        // Its own URLs are known, and it has not had more than they allow.
+
+        // The member's own URLs are known, and limit the protections that it can have had.
         let own = job.live.as_ref().filter(|_| of_peers && !job.is_new());
         let mut before: Vec<_> = models(plan, job, of_peers).into_iter().map(present).collect();
         if let Some(own) = own {
             before = before.into_iter().map(|values| with_urls(values, own)).collect();
         }
+
         let kept = before.first().filter(|_| !is_all);
         let mut after = kept.cloned().unwrap_or_default();
         let is_known = |key: &Key| before.iter().any(|values| values.contains_key(key));
@@ -96,6 +105,7 @@ pub(super) fn in_file(
         after.extend(planned.filter(|(key, _)| is_known(key)).chain(asked));
         warning(job, of_peers, &before, &after)
     };
+
     let is_unread = |job: &Job| hosts.is_none_or(|hosts| hosts.facts_of(job).is_none());
     Job::all(plan)
         .iter()
@@ -104,7 +114,10 @@ pub(super) fn in_file(
         .collect()
 }
 
-/// Whom a start is compared with: the member itself, or the others that have run. One that it replaces is the last resort.
+/// Returns the members whose TLS a start is compared with.
+///
+/// With `of_peers`, these are the other members that have run. Otherwise, or if there are none, it is the member itself
+/// or the one that it replaces.
 fn models<'p>(plan: &'p Document, job: &Job, of_peers: bool) -> Vec<&'p LiveMember> {
     let has_run = plan.base.members.iter().filter(|member| !member.client_urls.is_empty());
     let (own, others): (Vec<_>, Vec<_>) = has_run.partition(|member| {
@@ -114,6 +127,7 @@ fn models<'p>(plan: &'p Document, job: &Job, of_peers: bool) -> Vec<&'p LiveMemb
     if of_peers && !others.is_empty() { others } else { own }
 }
 
+/// Warns of the protections that all settings in `before` have, and `after` lacks.
 fn warning(job: &Job, of_peers: bool, before: &[Values], after: &Values) -> Option<Finding> {
     let had = before.iter().map(protections).reduce(|all, next| &all & &next)?;
     let mut lost = &had - &protections(after);
@@ -125,6 +139,7 @@ fn warning(job: &Job, of_peers: bool, before: &[Values], after: &Values) -> Opti
             lost.remove(&check);
         }
     }
+
     let accepted: Vec<_> = lost.iter().map(ToString::to_string).collect();
     let unlike = if of_peers { "which the other members refuse" } else { "which it refuses now" };
     let message = format!("{} will accept {}, {unlike}", job.member, accepted.join(" and "));
@@ -151,6 +166,7 @@ fn protections(values: &Values) -> BTreeSet<Protection> {
         values.get(authority).is_some_and(|file| !file.is_empty())
             || values.get(demand).is_some_and(|value| Key::is_true(value))
     };
+
     let has = |protection: &Protection| match protection {
         Protection::ClientTls => has_tls(&CLIENT_URLS),
         Protection::PeerTls => has_tls(&PEER_URLS),
@@ -160,7 +176,7 @@ fn protections(values: &Values) -> BTreeSet<Protection> {
     Protection::iter().filter(has).collect()
 }
 
-/// The member list is right about these URLs, whatever the settings say.
+/// Overrides the advertised URLs in `values` with those of the member list, which is authoritative.
 fn with_urls(mut values: Values, member: &LiveMember) -> Values {
     values.insert(Key::ADVERTISE_CLIENT_URLS, member.client_urls.to_string());
     values.insert(Key::PEER_URLS, member.peer_urls.to_string());

@@ -45,9 +45,11 @@ pub fn make(topology: &Topology, seen: &Recording, request: &Request) -> Documen
 fn make_with_drift(topology: &Topology, seen: &Recording, request: &Request) -> Document {
     let record = recorded::record(topology, seen, request).unwrap_or_default();
     let sync = SettingsSync::new(topology, seen, &record, request);
+
     let with_drift_of = |members: BTreeSet<Name>| {
         let less = sync.only(&members)?;
         let mut plan = make_with(topology, seen, request, &less);
+
         // A restart corrects drift whatever its reason, so the plan and its id must cover that.
         let restarted = plan.steps.iter().filter(|step| step.op().restarts());
         let members = restarted.map(|step| step.action.member.clone()).chain(members).collect();
@@ -57,13 +59,15 @@ fn make_with_drift(topology: &Topology, seen: &Recording, request: &Request) -> 
         }
         (plan.applyable && plan.needs_run()).then_some(plan)
     };
-    // Restarts for drift must neither widen an unfinished change, nor have another one refused.
+
+    // Restarts for drift must not widen an unfinished change, or cause an unrelated change to be refused.
     begun_restarts(topology, seen).and_then(with_drift_of).unwrap_or_else(|| {
         let plan = make_with(topology, seen, request, &sync);
         if plan.applyable { plan } else { with_drift_of(BTreeSet::new()).unwrap_or(plan) }
     })
 }
 
+/// Makes one complete plan, which corrects the drift that `sync` selects.
 fn make_with(
     topology: &Topology,
     seen: &Recording,
@@ -91,8 +95,9 @@ fn make_with(
     draft.seal()
 }
 
-/// The stages that decide the steps. A refusal in any of them leaves the plan without steps. `stopped` has
-/// the members to start if there is no quorum.
+/// Runs the planning stages that decide the steps, and sets the steps in the draft.
+///
+/// A refusal in any of them leaves the plan without steps. `stopped` has the members to start if there is no quorum.
 fn find_steps(
     draft: &mut Draft,
     seen: &Recording,
@@ -105,11 +110,13 @@ fn find_steps(
         let reverted = repairs::reverted(draft, seen, request);
         return stopped_members::plan(draft, &seen.evidence.remains, asked, &reverted);
     }
+
     // `--destroy` copies and deletes no data, so it need not know which member's data is right.
     if !matches!(request.task, Task::Destroy) {
         divergence::choose_trusted_data(draft, &seen.evidence.data, request)?;
     }
     cluster_identity::check(draft, &request.task)?;
+
     let mut drifted = recorded::drifted(draft, seen, request, sync)?;
     let Proposal { purpose, steps, warnings } = match &request.task {
         Task::Change(asked) => {
@@ -130,6 +137,7 @@ fn find_steps(
             recovery::propose(draft, &seen.evidence.remains, Means::Any { in_place: *in_place })?
         }
     };
+
     cluster_identity::check_changes(draft, &request.task)?;
     draft.set_steps(purpose, steps)?;
     draft.add(cluster_identity::warning(draft, &request.task));
@@ -146,6 +154,7 @@ fn warn(draft: &mut Draft, seen: &Recording) {
     interrupted_move::offer_to_continue(&mut draft.plan.findings, seen);
 }
 
+/// Records what `apply` must do besides the steps: remove failed joins, run hooks, and stop or start API servers.
 fn add_requirements(draft: &mut Draft, seen: &Recording, request: &Request) {
     failed_joins::require_removal(draft, request);
     hooks::require(draft, &request.hooks, &seen.evidence);
@@ -164,11 +173,12 @@ fn add_notices(
     if draft.purpose() != Purpose::Recovery {
         draft.add(notice);
     }
+
     draft.add(repairs::crash_loop_warnings(draft, seen));
     draft.add(recorded::left_out(draft));
     draft.add(kubespray::from_record(draft, &seen.evidence));
     draft.add(reverts::without_policy(draft, seen, request));
-    // With `policy.syncSettings`, a refusal has said so.
+    // With `policy.syncSettings`, a change has already been refused for the unread keys.
     if !request.syncs_settings || request.change().is_none() {
         draft.add(seen.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
     }
@@ -183,12 +193,14 @@ fn judge(draft: &mut Draft, seen: &Recording, request: &Request, sync: &Settings
     let mut for_rules = seen.clone();
     for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
     draft.add(draft.judge_remaining_steps(&for_rules));
+
     draft.add(upgrade::findings(draft, &seen.evidence));
     draft.add(cluster_identity::ports_in_use(draft, &request.task, &seen.evidence.listening));
     if let Some((hosts, review)) = hosts.zip(review) {
         preflight::add_to(draft, hosts, review, sync);
     }
-    // The driver has reviewed the same facts.
+
+    // The driver has reviewed the same facts, so its findings may be duplicates.
     let is_new =
         |check: &&Finding| draft.findings.iter().all(|known| known.message != check.message);
     let checks: Vec<_> = seen.evidence.checks.iter().filter(is_new).cloned().collect();

@@ -1,4 +1,4 @@
-//! What the plans that end one cluster or begin another know about these clusters.
+//! Identifies the old and the new cluster of a plan that creates, restores or destroys one.
 
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::op::Op;
@@ -6,7 +6,7 @@ use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 
 impl Document {
-    /// Whether this is the cluster that a roll-back replaces, or that is destroyed.
+    /// Whether this plan destroys `cluster`, or replaces it in a rollback.
     pub(crate) fn ends_cluster(&self, cluster: ClusterId) -> bool {
         matches!(self.purpose, Purpose::RollBack | Purpose::Destroy)
             && cluster == self.base.cluster_id

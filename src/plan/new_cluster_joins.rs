@@ -27,13 +27,16 @@ pub(super) fn joins(
     topology.policy.backup_dir = None;
     let is_first = |spec: &&mut MemberSpec| spec.name == first.name;
     topology.members.iter_mut().filter(is_first).for_each(|spec| spec.role = Role::Voter);
+
     let alone = LiveMember { health: Health::Healthy, ..as_member(first, id) };
     let cluster = Observation { leader: Some(id), members: vec![alone], ..Observation::default() };
+
     let mut draft = Draft::new(&topology, &cluster, &Request::default());
     let none = Restarts { drifted: &BTreeSet::new(), untried: &Installs::default(), first: &[] };
     let mut steps =
         change::propose(&mut draft, &cluster.into(), &ChangeRequest::default(), none)?.steps;
     draft.set_steps(Purpose::Change, steps.clone())?;
+
     let dependencies = steps.iter_mut().flat_map(|step| &mut step.depends_on);
     dependencies.for_each(|dependency| dependency.step += behind);
     Ok(steps)

@@ -42,6 +42,7 @@ pub(crate) fn find_safest(
     let highest = Standing { voters, healthy: voters }.can_lose();
     let floors = (0..=highest).map(Some).filter(|floor| *floor > limits.min_can_lose);
     let classes = classes(graph, plan, &evidence.trust);
+
     let mut safest = None;
     for min_can_lose in [limits.min_can_lose].into_iter().chain(floors) {
         let limits = Limits { min_can_lose, ..limits };
@@ -51,15 +52,18 @@ pub(crate) fn find_safest(
         let Some(order) = search.finish(&base, &BTreeSet::new()) else {
             return safest.ok_or(search.obstacles);
         };
+
         // Going from two voters to one leaves can-lose at 0, so it passes every floor, although it leaves a single copy.
         let copies = fewest_healthy_voters(&base, &order);
         if safest.as_ref().is_none_or(|earlier| fewest_healthy_voters(&base, earlier) <= copies) {
             safest = Some(order);
         }
     }
+
     Ok(safest.unwrap_or_default())
 }
 
+/// Returns the lowest number of healthy voters at the start of an order, or after any of its steps.
 fn fewest_healthy_voters(base: &ClusterModel, order: &Order) -> usize {
     let steps = order.iter().flat_map(|(_, steps)| steps);
     let counts = steps.scan(base.clone(), |cluster, step| {
@@ -69,7 +73,8 @@ fn fewest_healthy_voters(base: &ClusterModel, order: &Order) -> usize {
     counts.fold(base.standing().healthy, usize::min)
 }
 
-/// The search gives up beyond this. Over hundreds of clusters, no successful search hit more than 20.
+/// The number of dead ends after which the search gives up. Over hundreds of clusters, no successful search hit more
+/// than 20.
 const MOST_DEAD_ENDS: usize = 200;
 
 /// The properties that decide when a member's steps can run. Its name and address do not matter.
@@ -89,8 +94,8 @@ struct LiveLikeness {
     data_differs: bool,
 }
 
-/// Nodes of the same class are interchangeable in an order. A [`Likeness`] is represented by the index of the first
-/// node that has it.
+/// A class of nodes that are interchangeable in an order. A [`Likeness`] is represented by the index of the first node
+/// that has it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Class {
     own: usize,
@@ -98,7 +103,7 @@ struct Class {
     waiting: BTreeSet<usize>,
 }
 
-/// The class of each node.
+/// Returns the equivalence class of each node, by node index.
 fn classes(graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> Vec<Class> {
     let all: Vec<_> = graph.node_indices().map(|node| likeness(node, graph, plan, trust)).collect();
     let first_like = |node: NodeIndex| {
@@ -127,6 +132,7 @@ fn likeness(node: NodeIndex, graph: &Graph<'_>, plan: &Plan, trust: &Trust) -> L
     }
 }
 
+/// A backtracking search for an order in which the safety rules allow every step.
 struct Search<'g> {
     graph: &'g Graph<'g>,
     classes: &'g [Class],
@@ -150,6 +156,7 @@ impl Search<'_> {
         if self.dead_ends.contains(done) || self.dead_ends.len() > MOST_DEAD_ENDS {
             return None;
         }
+
         let (mut obstacles, mut tried) = (Vec::new(), BTreeSet::new());
         for next in self.graph.node_indices().filter(|next| !done.contains(next)) {
             let mut before = self.graph.neighbors_directed(next, Incoming);
@@ -158,6 +165,7 @@ impl Search<'_> {
             if !is_free || !tried.insert(self.classes.get(next.index())) {
                 continue;
             }
+
             match self.take(next, cluster, done) {
                 Ok((steps, cluster)) => {
                     let done = done.iter().copied().chain([next]).collect();
@@ -168,6 +176,7 @@ impl Search<'_> {
                 Err(findings) => obstacles.extend(findings),
             }
         }
+
         if self.obstacles.is_empty() || self.farthest < done.len() {
             let mut reported = BTreeSet::new();
             obstacles.retain(|finding| reported.insert(finding.code.clone()));
@@ -186,6 +195,7 @@ impl Search<'_> {
     ) -> Result<(Vec<Step>, ClusterModel), Vec<Finding>> {
         let left = self.graph.node_indices().filter(|node| !done.contains(node));
         let later: Vec<_> = left.flat_map(|node| &self.graph[node].steps).collect();
+
         let (mut steps, mut cluster) = (Vec::new(), cluster.clone());
         for step in &self.graph[node].steps {
             let later = later.iter().map(|later| &later.action);
@@ -196,6 +206,7 @@ impl Search<'_> {
                 "the leader's data differs"
             };
             let first = first.map(|action| Step::new(action, reason));
+
             for step in first.into_iter().chain([step.clone()]) {
                 judge(&cluster, &step.action, self.evidence, &self.limits)?;
                 cluster = cluster.after(&step.action)?;

@@ -7,7 +7,7 @@ use crate::cluster::op::Op;
 use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 
-/// As in "add m4, then remove m3" or "restart 3 members".
+/// Summarizes a plan in a few words, such as "add m4, then remove m3" or "restart 3 members".
 pub(crate) fn outline(plan: &Document) -> String {
     let whole = match plan.purpose() {
         Purpose::Bootstrap => Some("create the cluster"),
@@ -20,6 +20,7 @@ pub(crate) fn outline(plan: &Document) -> String {
     if let Some(whole) = whole {
         return whole.to_owned();
     }
+
     let mut parts = Vec::<(&str, BTreeSet<String>)>::new();
     for step in &plan.steps {
         let live = step.member_id.and_then(|id| plan.base.member(id));
@@ -28,6 +29,7 @@ pub(crate) fn outline(plan: &Document) -> String {
         let name = live
             .filter(|it| it.name.is_some())
             .map_or(step.action.member.to_string(), ToString::to_string);
+
         let (verb, object) = match step.op() {
             Op::AddLearner { .. } => ("add", name),
             Op::Remove => ("remove", name),
@@ -48,11 +50,13 @@ pub(crate) fn outline(plan: &Document) -> String {
             Op::CancelDowngrade => ("cancel", "the downgrade".to_owned()),
             _ => continue,
         };
+
         match parts.iter_mut().find(|(known, _)| *known == verb) {
             Some((_, objects)) => _ = objects.insert(object),
             None => parts.push((verb, [object].into())),
         }
     }
+
     let parts = parts.into_iter().map(|(verb, objects)| match objects.len() {
         count @ 3.. if verb != "remove" => format!("{verb} {count} members"),
         _ => format!("{verb} {}", Vec::from_iter(objects).join(" and ")),

@@ -47,11 +47,11 @@ use crate::topology::{SettingsPolicy, Topology};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Review {
     pub findings: Vec<Finding>,
-    /// What is written for each member that starts.
+    /// The settings that are written for each member that starts.
     pub settings: Vec<MemberChanges>,
-    /// The quota that each of them will run with, for the rule book.
+    /// The quota that each starting member will run with, for the safety rules.
     pub quotas: BTreeMap<Name, Size>,
-    /// The originals that each of them keeps on its host.
+    /// The original values of settings that each starting member saves on its host.
     pub originals: BTreeMap<Name, StartOriginals>,
     pub control_plane: ControlPlane,
     /// The bad settings that do not refuse the plan. `findings` has one warning for each.
@@ -67,7 +67,8 @@ pub(super) fn add_to(draft: &mut Draft, sites: Sites, review: Review, sync: &Set
         })
     };
     let unresolved = sync.findings(!draft.needs_run() && !draft.is_refused(), is_handled);
-    // The comparison says more about these, unless they already refuse a step.
+
+    // Prefer the more detailed finding of the settings comparison, unless the review's finding refuses a step.
     let is_same = |one: &Finding, other: &Finding| one.message == other.message;
     findings.retain(|it| {
         it.severity > Severity::Warning || !unresolved.iter().any(|other| is_same(it, other))
@@ -76,15 +77,18 @@ pub(super) fn add_to(draft: &mut Draft, sites: Sites, review: Review, sync: &Set
         .into_iter()
         .filter(|it| !findings.iter().any(|other| is_same(it, other)))
         .collect();
+
     draft.add(findings.into_iter().chain(new));
     sites.adapt_help(&mut draft.plan.findings);
     draft.requires.exact_settings = sync.mode != Mode::Report && !settings.is_empty();
     draft.hosts = Some(HostSection { sites, settings });
 }
 
-/// Reviews the remaining steps of a plan. If `approved` is set, exactly those settings must be sufficient.
+/// Checks the steps of a plan against the facts of its hosts, and computes the settings to write. If `approved` is set,
+/// exactly those settings must be sufficient.
 pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberChanges]>) -> Review {
     let reviewer = Reviewer { plan, hosts, jobs: moves::jobs(plan) };
+
     // Any other advice about these hosts would be misleading.
     let mut findings = reviewer.of_unconfigured_data();
     if findings.is_empty() {
@@ -93,6 +97,7 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
     if !findings.is_empty() {
         return Review { findings, ..Review::default() };
     }
+
     let mut review = Review {
         findings: reviewer.of_members(),
         setting_problems: reviewer.ignored_settings(),
@@ -106,6 +111,7 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
     review.findings.extend(set_aside::warnings(plan, &reviewer.jobs, hosts));
     review.findings.extend(reviewer.effects_on_api_servers());
     review.control_plane.api_servers = hosts.api_servers();
+
     for job in reviewer.jobs.iter().filter(|job| job.starts()) {
         if let Some(join) = reviewer.facts(job).ok().and_then(|it| reviewer.kubeadm_join(job, it)) {
             review.findings.push(reviewer.stop_for_kubeadm(job).unwrap_or_else(|| join.clone()));
@@ -116,6 +122,7 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
             review.findings.push(refusal);
             continue;
         }
+
         let changes = match reviewer.facts_before(job) {
             Ok(facts) => {
                 let (facts, of_removed) = reviewer.without_removed_data(job, facts);
@@ -131,6 +138,7 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
                 continue;
             }
         };
+
         if !changes.is_empty() && plan.topology.host.settings == SettingsPolicy::Write {
             let contained =
                 reviewer.facts(job).ok().filter(|facts| facts.supervisor.mounts().is_some());
@@ -139,8 +147,10 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
             review.settings.push(MemberChanges { member, host, data_dir, changes });
         }
     }
+
     review.findings.extend(review.setting_problems.findings(invalid_settings::warning));
     review.findings.extend(reviewer.of_installer(&review.settings));
+
     // An unreachable host is reported only once, with the highest severity that applies.
     review.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let mut reported = BTreeSet::new();
@@ -151,7 +161,7 @@ pub(crate) fn review(plan: &Document, hosts: &Sites, approved: Option<&[MemberCh
     review
 }
 
-/// How to continue if the host of a new member cannot be read. A file needs at least one voter.
+/// Returns the hint for a new member whose host cannot be read. A file needs at least one voter.
 fn without_host_of(member: &Name, topology: &Topology) -> String {
     if topology.members.iter().any(|other| other.role == Role::Voter && other.name != *member) {
         format!("to continue without this member: remove {member} from the file")
@@ -160,7 +170,7 @@ fn without_host_of(member: &Name, topology: &Topology) -> String {
     }
 }
 
-/// The findings of a review, for the simulation.
+/// Checks a plan against the facts of its hosts, and returns only the findings. Used by the simulation.
 pub fn review_findings(plan: &Document, hosts: &Sites) -> Vec<Finding> {
     review(plan, hosts, None).findings
 }
@@ -177,7 +187,8 @@ impl HostSection {
 }
 
 impl Sites {
-    /// Whether a new member would not fit beside what the job's host has now. It needs twice the room of a peer.
+    /// Whether the job's host has too little free space for a new member, which needs twice as much as the largest peer
+    /// uses.
     pub(crate) fn lacks_room_for_new_member(&self, job: &Job) -> bool {
         let own = job.live.as_ref().map(|live| live.id);
         let peers = self.0.iter().filter(|site| site.member_id.is_some() && site.member_id != own);
@@ -186,7 +197,7 @@ impl Sites {
         free.zip(largest).is_some_and(|(free, largest)| free < 2 * largest)
     }
 
-    /// What a job finds on its host.
+    /// Returns the facts of the host that a job works on, if they could be read.
     pub(crate) fn facts_of(&self, job: &Job) -> Option<&HostFacts> {
         self.of_job(job)?.facts().ok().map(|facts| facts.for_job(job))
     }
@@ -201,13 +212,15 @@ impl Sites {
 }
 
 impl HostFacts {
-    /// A new member starts at the file's location, wherever the old one has run.
+    /// Returns the facts of the location that the job uses. A new member starts at the file's location, wherever the
+    /// old one has run.
     fn for_job(&self, job: &Job) -> &Self {
         let relocation = self.relocation.as_ref().filter(|_| job.starts() && job.is_new());
         relocation.map_or(self, |relocation| &relocation.destination)
     }
 }
 
+/// Checks the jobs of a plan against the facts of their hosts.
 struct Reviewer<'a> {
     plan: &'a Document,
     hosts: &'a Sites,
@@ -222,6 +235,7 @@ impl Reviewer<'_> {
         if plan.purpose() == Purpose::Bootstrap {
             return emptiness::of_hosts(plan, hosts);
         }
+
         let third = hosts.0.iter().filter(|site| site.entry.is_some()).find_map(|site| {
             let cluster = site.facts().ok()?.data.owner?.cluster;
             let evidence = format!("`{}` has data of cluster {cluster}", site.host);
@@ -230,6 +244,8 @@ impl Reviewer<'_> {
         third.map(another_recovery).into_iter().collect()
     }
 
+    /// If a job targets a dead member, checks that logs with the same cluster id have the same first write.
+    ///
     /// A dead member's disk may be the last copy of the original cluster, if a second one has replaced it.
     fn of_logs(&self) -> Result<(), Finding> {
         let sites = self.hosts.0.iter().filter(|_| self.jobs.iter().any(Job::targets_dead_member));
@@ -243,7 +259,8 @@ impl Reviewer<'_> {
         }))
     }
 
-    /// Only a member's last job is checked, because its data is taken away after it is stopped.
+    /// Checks that the members which the plan stops can be stopped, and will stay down. Only the last such job of each
+    /// member is checked, because its data is taken away after it is stopped.
     fn of_stops(&self) -> Vec<Finding> {
         let mut members = BTreeSet::new();
         let last =
@@ -253,6 +270,7 @@ impl Reviewer<'_> {
                 later.step > job.step && later.starts() && later.place().host == job.origin().host
             })
         };
+
         let findings = last.flat_map(|job| match self.facts(job) {
             Ok(facts) => [
                 self.of_broken_disk(job, facts, comes_back(job))
@@ -264,13 +282,15 @@ impl Reviewer<'_> {
         findings.flatten().collect()
     }
 
-    /// The broken disk of a member that only leaves may be the very reason for the plan.
+    /// Reports a broken disk that blocks a stop. For a member that only leaves, this is a warning, because the disk may
+    /// be the reason for the plan.
     fn of_broken_disk(&self, job: &Job, facts: &HostFacts, comes_back: bool) -> Option<Finding> {
         let blocked = start_obstacles::block_stop(job, facts)?;
         let moves = matches!(job.op(), Op::MoveData { .. });
         if comes_back || moves || self.plan.purpose() != Purpose::Change {
             return Some(blocked);
         }
+
         let help = format!(
             "the member leaves anyway; before that host boots again, disable its etcd, and delete `{}/member`",
             facts.data.path
@@ -278,7 +298,8 @@ impl Reviewer<'_> {
         Some(as_warning("W0512", blocked).help(help))
     }
 
-    /// Only a new member starts at another location than the one in use, and only if that location is empty.
+    /// Refuses a start at a different location from the one in use, unless the member is new and that location is
+    /// empty.
     fn of_relocation(&self, start: &Job) -> Option<Finding> {
         let site = self.hosts.of_job(start).filter(|_| !self.plan.reboots_hosts())?;
         let relocation = site.facts().ok()?.relocation.as_ref()?;
@@ -288,6 +309,8 @@ impl Reviewer<'_> {
         Some(relocation.refusal(&start.member, &self.plan.base))
     }
 
+    /// Checks one start, and adds its findings, quota and original settings to the review. Returns the changes to write
+    /// to the host.
     fn of_start(
         &self,
         job: &Job,
@@ -322,8 +345,10 @@ impl Reviewer<'_> {
                 Err(stale) => findings.push(stale),
             }
         }
+
         let quota = facts.stored.as_ref().and_then(|_| quota_setting(values.get(QUOTA)));
         quotas.extend(quota.map(|quota| (job.member.clone(), quota)));
+
         // A member that is down or cut off may be the very reason for this start.
         let is_well = |site: &&Site| match plan.purpose() {
             Purpose::Change | Purpose::Upkeep => site
@@ -336,6 +361,7 @@ impl Reviewer<'_> {
         };
         let sites = hosts.0.iter().filter(is_well);
         let peers: Vec<_> = sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect();
+
         let (topology, members) = (&plan.topology, &plan.base.members);
         let start = Start {
             occasion: if plan.reboots_hosts() { Occasion::AfterBoot } else { Occasion::AsPlanned },
@@ -348,6 +374,7 @@ impl Reviewer<'_> {
             peers: &peers,
             awaits_install: plan.awaits_install(job),
         };
+
         let mut restored = values.clone();
         restored.retain(|key, _| job.managed.dropped.contains(key));
         for obstacle in obstacles(&start) {
@@ -361,10 +388,11 @@ impl Reviewer<'_> {
         findings.extend(less_tls::on_hosts(plan, hosts, job, &values));
         findings.extend(start_obstacles::peers_accept(&start, &self.peers_at(job)));
         findings.extend(model.and_then(|model| start_obstacles::unlike_its_peer(&start, &model)));
+
         changes
     }
 
-    /// The job's site, as the earlier steps leave it.
+    /// Returns the facts of the job's host as they will be after the earlier steps.
     fn facts_before(&self, job: &Job) -> Result<HostFacts, Finding> {
         let mut facts = self.facts(job)?.clone();
         for earlier in self.jobs.iter().filter(|earlier| earlier.step < job.step) {
@@ -381,6 +409,7 @@ impl Reviewer<'_> {
                 facts = moves::without_data_of(member, facts);
             }
         }
+
         if let Some(member) = moves::moved(self.plan, &job.member) {
             facts = moves::without_data_of(member, facts);
         }

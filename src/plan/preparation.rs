@@ -11,10 +11,10 @@ use crate::evidence::comparison::Verification;
 use crate::evidence::features::need_raft_snapshots;
 use crate::plan::{Plan, Step};
 
-/// With etcd's defaults, a log that has reached this index no longer has its first entry.
+/// The raft index at which etcd, with default settings, has dropped the first entry of its log.
 const SHORTENED_AT: u64 = 105_000;
 
-/// One such piece of work.
+/// A task that a run performs before a step, and that changes no member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Preparation {
     /// Copies a member's data to its new host while it still serves, so that it is down only for the changes.
@@ -37,30 +37,30 @@ pub(crate) struct Prepared {
     snapshotted: BTreeSet<MemberId>,
     has_shortened_log: bool,
     verified: VerifiedFor,
-    /// `--no-verify`.
+    /// Whether `--no-verify` turns off the comparison of hashes.
     pub(super) skips_hashes: bool,
     /// The members whose hash has matched another member's when they were last compared.
     pub(crate) hashed: BTreeSet<MemberId>,
 }
 
-/// What the last comparison of hashes is good for. Each variant includes those before it.
+/// The kinds of step that the last comparison of hashes covers. Each variant includes those before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum VerifiedFor {
     #[default]
     Nothing,
     Joins,
-    /// A removal after a join compares again, which includes the new member.
+    /// Removals and wipes. A removal after a join needs a new comparison, which includes the new member.
     Removals,
 }
 
 impl Prepared {
-    /// `skips_hashes` is `--no-verify`.
+    /// Creates the state of a run that has prepared nothing yet. `skips_hashes` is set by `--no-verify`.
     pub(crate) fn new(skips_hashes: bool) -> Self {
         Self { skips_hashes, ..Self::default() }
     }
 
-    /// Records the result of [`Preparation::VerifyHashes`]. The data of a leader that nobody could check
-    /// must not spread: the copies would outvote the other members.
+    /// Records the result of [`Preparation::VerifyHashes`]. Fails if the leader's data could not be verified and would
+    /// spread to new members, because the copies would outvote the other members.
     pub(crate) fn record_hashes(
         &mut self,
         plan: &Plan,
@@ -69,12 +69,14 @@ impl Prepared {
     ) -> Result<(), Finding> {
         self.hashed.retain(|id| live.member(*id).is_none());
         self.hashed.extend(&hashes.matched);
+
         let adds = plan.steps.iter().filter(|step| matches!(step.op(), Op::AddLearner { .. }));
         let joined = live.members.iter().filter(|member| plan.base.member(member.id).is_none());
         let copies = adds.count().saturating_sub(joined.count());
         // One member can always be replaced, also a leader that gives no hash.
         let grows = plan.goal().standing().voters > plan.base.standing().voters;
         let spreads = copies > usize::from(!grows);
+
         // The rule book reports a difference, and etcd a missing permission.
         let is_reported = !hashes.comparison.groups.is_empty() || hashes.is_denied;
         let is_unchecked = live.standing().healthy > 1
@@ -82,6 +84,7 @@ impl Prepared {
         if !spreads || is_reported || !is_unchecked {
             return Ok(());
         }
+
         Err(Finding::refusal(
             "E0339",
             "new members copy the leader's data, which could not be compared",
@@ -90,7 +93,7 @@ impl Prepared {
         .help("to continue without that check: `--no-verify`"))
     }
 
-    /// A preparation counts as done once it has begun: if it fails, the run ends.
+    /// Records a preparation as done. It counts as done as soon as it begins, because a failure ends the run.
     pub(crate) fn mark_done(&mut self, preparation: &Preparation) {
         match preparation {
             Preparation::CopyAhead { member, .. } => _ = self.copied.insert(member.clone()),
@@ -129,6 +132,7 @@ impl Prepared {
     ) -> Option<Preparation> {
         let version = action.op().started_version(plan.topology.cluster.version)?;
         plan.upgrade()?;
+
         let is_due = |member: &&LiveMember| {
             matches!(member.health, Health::Healthy | Health::Behind | Health::Isolated)
                 && member.version.is_some_and(|from| from.is_minor_before(version))
@@ -136,6 +140,7 @@ impl Prepared {
         };
         let members: Vec<_> = live.members.iter().filter(is_due).cloned().collect();
         let oldest = members.iter().filter_map(|member| member.version).min()?;
+
         // Nothing can be appended without a leader, and the start of a member that is down may bring one back.
         let may_end_outage = live.leader.is_none()
             && members.iter().all(|member| plan.name(member) != action.member);
@@ -153,6 +158,7 @@ impl Prepared {
             && plan.base.disturbances.contains_key(&Disturbance::NoSpace)
             && plan.base.raft_index.is_some_and(|index| index < SHORTENED_AT)
             && leader_has_room;
+
         let voters = live.voters().filter(|voter| voter.health == Health::Healthy);
         is_due.then(|| Preparation::ShortenLog { voters: voters.cloned().collect() })
     }
@@ -189,7 +195,7 @@ impl Plan {
         self.steps_of(member).find(|step| matches!(step.op(), Op::MoveData { .. }))
     }
 
-    /// What an action needs the members' hashes for.
+    /// Returns the comparison of hashes that an action needs first, if any.
     fn needs_hashes(&self, action: &Action, live: &Observation) -> Option<VerifiedFor> {
         if matches!(action.op(), Op::AddLearner { .. }) {
             // All data of a new cluster comes from its first member.
@@ -197,6 +203,7 @@ impl Plan {
                 self.base.standing().healthy > 1 && self.goal().id == self.base.cluster_id;
             return has_copies.then_some(VerifiedFor::Joins);
         }
+
         // A member that is no longer listed is judged by the health that it had when the plan was made.
         let mut members = live.members.iter().chain(&self.base.members);
         let member = members.find(|member| self.name(member) == action.member)?;

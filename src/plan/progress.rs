@@ -1,4 +1,4 @@
-//! How far a plan has come. The planner, the run and the model check all ask here.
+//! Tracks the progress of a plan, for the planner, the run and the model check.
 //!
 //! | question | answer |
 //! |---|---|
@@ -31,7 +31,7 @@ use crate::evidence::intent::Intent;
 use crate::plan::assumed_health;
 use crate::plan::document::Document;
 
-/// What a run knows: what etcd shows, and the completed actions that etcd does not show.
+/// The progress of a run: the last observation, and the completed actions that etcd does not show.
 ///
 /// Only a host shows whether a process will stay stopped and where its data is, so the driver or the operator
 /// reports those actions. The next run has forgotten them and repeats them, which is safe.
@@ -39,11 +39,11 @@ use crate::plan::document::Document;
 pub struct Progress<'p> {
     /// The plan that is performed.
     pub plan: &'p Document,
-    /// What etcd showed when it last answered.
+    /// The observation from the last time that etcd answered.
     pub seen: Observation,
-    /// What this run has done on hosts, and through the maintenance API.
+    /// The actions that this run has completed on hosts and through the maintenance API.
     pub done: Vec<Action>,
-    /// Which restarts were asked for, and which were seen.
+    /// The restarts that were requested, and those that were seen to finish.
     pub restarts: Restarts,
     /// The compactions and defragmentations that were seen to be done. Later writes do not undo that.
     pub finished_upkeep: Vec<Action>,
@@ -90,13 +90,16 @@ impl<'p> Progress<'p> {
             assumed_health::after_silence(&mut self.seen);
         }
         self.count_crashing_as_down();
+
         // A copy is permanently outdated once its member has run again on the old host.
         let is_kept = |action: &Action| {
             !matches!(action.op(), Op::MoveData { .. }) || self.still_holds(action)
         };
         self.done = self.done.iter().filter(|action| is_kept(action)).cloned().collect();
+
         stale::health::check_starts(self.plan, &self.seen)?;
         stale::settings::check_quotas(self.plan, &self.seen)?;
+
         let cluster = self.cluster();
         let expected = cluster.voters().filter(|(name, _)| !self.plan.does_without(name));
         let running = expected.filter(|(_, voter)| voter.health.may_run()).count();
@@ -109,6 +112,7 @@ impl<'p> Progress<'p> {
         if let Some(why) = silence.filter(|why| could_answer || is_rejected(why)) {
             return Err(why);
         }
+
         self.restarts.note_done(&cluster, self.plan, &self.seen, &self.done);
         Ok(cluster)
     }
@@ -131,8 +135,10 @@ impl<'p> Progress<'p> {
 }
 
 impl Document {
-    /// Whether a recovery starts enough members without this one, which it could not see. The first of them answers
-    /// nobody until the next has started, so the run must not wait for a quorum with the unseen member.
+    /// Whether this member's health was unknown to a recovery that only starts and stops members.
+    ///
+    /// The run must not wait for a quorum with such a member: the first started member does not answer until the next
+    /// has started.
     fn does_without(&self, name: &Name) -> bool {
         let only_starts =
             self.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Stop { .. }));
@@ -142,8 +148,9 @@ impl Document {
             && planned.is_some_and(|member| member.health == Health::Unknown)
     }
 
-    /// An observation of the cluster that a restore replaces, with the members that the plan knows only from disks. A
-    /// survivor lists neither a former member whose data still exists, nor a member whose addition it has missed.
+    /// Adds the members that the plan knows only from disks to an observation of the cluster that a restore replaces.
+    ///
+    /// A survivor lists neither a former member whose data still exists, nor a member whose addition it has missed.
     fn with_unlisted(&self, mut seen: Observation) -> Observation {
         let is_replaced = self.is_recovery()
             && seen.cluster_id == self.base.cluster_id
@@ -154,6 +161,7 @@ impl Document {
                 && seen.member(member.id).is_none()
                 && (seen.leader.is_none() || self.is_former(member))
         };
+
         let lacking: Vec<_> = self.base.members.iter().filter(is_lacking).cloned().collect();
         seen.members.extend(lacking);
         seen

@@ -2,26 +2,27 @@
 
 use crate::cluster::observation::Observation;
 
-/// What a plan is for. Its planner says so, and the plan carries that.
+/// The kind of a plan, as set by the planner that proposed its steps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, strum::EnumIter)]
 pub enum Purpose {
-    /// It adds, removes, moves, restarts or upgrades members of a cluster that has a quorum.
+    /// Adds, removes, moves, restarts or upgrades members of a cluster that has a quorum.
     #[default]
     Change,
-    /// It frees space or ends an alarm, and changes no member.
+    /// Frees space or disarms an alarm, and changes no member.
     Upkeep,
-    /// It begins with a cluster that has no quorum.
+    /// Works on a cluster that has lost its quorum.
     Recovery,
-    /// It stops a cluster that has a quorum, and restores a backup in its place.
+    /// Stops a cluster that has a quorum, and restores a backup in its place.
     RollBack,
-    /// It creates a cluster. Its `base` has only the first member, which has never run.
+    /// Creates a cluster. The plan's `base` has only the first member, which has never run.
     Bootstrap,
-    /// It stops every member, and starts none.
+    /// Stops every member permanently.
     Destroy,
 }
 
 impl Purpose {
-    /// Whatever command plans it, a plan that keeps or replaces a cluster without a quorum is a recovery.
+    /// Returns `Recovery` instead of a change, upkeep or rollback if `base` has no quorum, whichever command made the
+    /// plan.
     pub(super) fn for_cluster(self, base: &Observation) -> Self {
         match self {
             Self::Change | Self::Upkeep | Self::RollBack if !base.standing().has_quorum() => {

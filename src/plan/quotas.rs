@@ -19,21 +19,23 @@ use crate::plan::purpose::Purpose;
 use crate::safety::{NextQuota, Situation};
 use crate::topology::DriverKind;
 
-/// A start that gives its member another quota than the one that etcd has reported.
+/// A change of a member's quota, from the value that etcd reports to the value that a start sets.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChangedQuota {
     pub from: Size,
-    /// `None`: there is no limit.
+    /// The new quota, or `None` if it is unlimited.
     pub to: Option<Size>,
 }
 
 impl ChangedQuota {
+    /// Whether the quota is lowered.
     pub(super) fn is_cut(self) -> bool {
         self.to.is_some_and(|to| to < self.from)
     }
 }
 
 impl Document {
+    /// Returns the next quota and the database size of each member that the plan starts with a known limit.
     pub(super) fn next_quotas(
         &self,
         live: &Observation,
@@ -43,6 +45,7 @@ impl Document {
         let live = remains.survey.live.as_ref().unwrap_or(live);
         let reported = live.members.iter().filter_map(|member| member.quota).min();
         let others = reported.or(remains.hosts.quotas.values().min().copied());
+
         let next = |start: &Step| {
             let name = &start.action.member;
             let member = start.member_id.and_then(|id| live.member(id));
@@ -50,6 +53,7 @@ impl Document {
             let present = own.or(remains.hosts.quotas.get(name).copied()).or(others);
             let situation = self.situation(start, live, remains);
             let size = self.size_at(start, live, remains);
+
             let quota = match (quotas_on_hosts.get(name), self.given_quota(start)) {
                 (Some(on_host), _) => *on_host,
                 (None, Some(given)) => quota_setting(Some(&given))?,
@@ -60,16 +64,18 @@ impl Document {
                 (None, None) if remains.backup.is_some() => present.or(quota_setting(None))?,
                 (None, None) => present.into_iter().chain(self.offered_quota(start)).min()?,
             };
+
             // A member that is down may have missed a defragmentation, so its peers prove only that it does not fit.
             let is_unseen = !self.is_recovery()
                 && member.is_some_and(|member| member.name.is_some() && member.db_size.is_none());
             let size = size.filter(|size| !is_unseen || *size >= quota);
             Some((name.clone(), NextQuota { quota, present, size, situation }))
         };
+
         self.steps.iter().filter(|step| step.op().starts()).filter_map(next).collect()
     }
 
-    /// What a step does to the quota that an observation reports for its member.
+    /// Returns the change that a step makes to the quota that `live` reports, if any.
     pub(crate) fn changed_quota(&self, step: &Step, live: &Observation) -> Option<ChangedQuota> {
         let (from, given) = (self.reported_quota(step, live)?, self.given_quota(step)?);
         let change = ChangedQuota { from, to: quota_setting(Some(&given)) };
@@ -84,13 +90,17 @@ impl Document {
         live.member(step.member_id?)?.quota
     }
 
-    /// A member that is new or recovered reports no quota of its own. It lowers the cluster's if it gets less than a peer has.
+    /// Whether the step's quota is compared with those of the peers, because its member is new or recovered and reports
+    /// none.
+    ///
+    /// Such a member lowers the cluster's quota if it gets less than a peer has.
     pub(super) fn takes_quota_of_peers(&self, step: &Step) -> bool {
         let member = step.member_id.and_then(|id| self.base.member(id));
         self.is_recovery() || member.is_none_or(|member| member.name.is_none())
     }
 
-    /// The value that a step gives the setting. An empty one removes it. `None`: the host's own setting counts.
+    /// Returns the value that a step gives the quota setting, or `None` if the host's own setting applies. An empty
+    /// value removes the setting.
     pub(crate) fn given_quota(&self, step: &Step) -> Option<String> {
         let mut entry = step.op().applies_settings().then(|| self.entry_for(step))??;
         let driver = self.topology.driver.capabilities();
@@ -99,8 +109,10 @@ impl Document {
         entry.host.env.remove(QUOTA).or(is_only_source.then(String::new))
     }
 
-    /// With `policy.syncSettings`, the operator's programs may give etcd only the file's settings. In an outage, no record
-    /// shows whether the file once had a quota.
+    /// Whether a start in a recovery with the `exec` driver may reset the quota to etcd's default.
+    ///
+    /// With `policy.syncSettings`, the operator's programs may give etcd only the file's settings. In an outage, no
+    /// record shows whether the file once had a quota.
     fn may_drop_quota(&self, start: &Step) -> bool {
         let is_recorded =
             |base: &SettingsBase| start.member_id.is_some_and(|id| base.given.0.contains_key(&id));
@@ -109,7 +121,8 @@ impl Document {
             && self.settings_base().is_some_and(|base| !is_recorded(base))
     }
 
-    /// The program `reboot` gets the file's settings as variables, and may pass them on to etcd.
+    /// Returns the file's quota if this step runs the `reboot` program, which gets the file's settings as variables and
+    /// may pass them on to etcd.
     fn offered_quota(&self, step: &Step) -> Option<Size> {
         self.reboot_program().filter(|_| matches!(step.op(), Op::Reboot { .. }))?;
         quota_setting(Some(self.topology.member(&step.action.member)?.host.env.get(QUOTA)?))
@@ -125,6 +138,7 @@ impl Document {
         })
     }
 
+    /// Classifies a start for the quota rule, which decides from this whether to refuse or to warn.
     fn situation(&self, start: &Step, live: &Observation, remains: &RecoveryEvidence) -> Situation {
         let has_alarm = live.disturbances.contains_key(&Disturbance::NoSpace)
             || remains.databases.values().any(|database| database.has_alarm);
@@ -134,6 +148,7 @@ impl Document {
             && !driver.probes_hosts
             && self.arrives(start)
             && self.given_quota(start).is_some_and(|given| given.is_empty());
+
         match self.purpose() {
             Purpose::Recovery | Purpose::RollBack if is_guess => Situation::Urgent,
             Purpose::RollBack if self.awaits_backup(live) => Situation::RollBack,
@@ -146,7 +161,8 @@ impl Document {
         }
     }
 
-    /// A member may be sent any voter's database. A learner's own may be larger, as it cannot be defragmented.
+    /// Returns the size of the largest database that a starting member may open or receive. A member may be sent any
+    /// voter's database. A learner's own may be larger, as it cannot be defragmented.
     pub(super) fn size_at(
         &self,
         start: &Step,
@@ -156,12 +172,14 @@ impl Document {
         if self.awaits_backup(live) {
             return Some(remains.backup?.size);
         }
+
         let on_disk = |step: &Step| remains.databases.get(&step.action.member)?.db_size;
         if let Some(restore) = self.steps.iter().find(|step| step.op().replaces_cluster()) {
             let first =
                 live.members.iter().find(|member| self.name(member) == restore.action.member);
             return on_disk(restore).or_else(|| first?.db_size);
         }
+
         let own = start.member_id.and_then(|id| live.member(id));
         live.voters().chain(own).filter_map(|member| member.db_size).chain(on_disk(start)).max()
     }
@@ -172,7 +190,8 @@ impl Document {
     }
 }
 
-/// The quota is the only setting of `host.env` that can be compared without inspecting the hosts.
+/// Warns of the members whose quota differs from the file, and is not changed by this plan. The quota is the only
+/// setting of `host.env` that can be compared without inspecting the hosts.
 pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
     // A host boots with the settings on its disk.
     let kept = plan.changes.iter().filter(|change| {
@@ -185,6 +204,7 @@ pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
         (wanted != has).then(|| format!("{} has {has}, but the file says {wanted}", change.member))
     });
     let lines: Vec<_> = lines.collect();
+
     let flag = if plan.topology.driver.capabilities().probes_hosts {
         "--refresh"
     } else {
@@ -200,6 +220,7 @@ pub(super) fn differ_from_file(plan: &Document) -> Option<Finding> {
     } else {
         finding.help("to let every plan apply changed settings, add `policy: { syncSettings: true }` to the file")
     };
+
     let is_offered = plan.steps.iter().any(|step| plan.offered_quota(step).is_some());
     let unless = "it changes only if the `reboot` program passes the file's settings on to etcd";
     (!lines.is_empty()).then(|| finding.details(lines).details(is_offered.then_some(unless)))

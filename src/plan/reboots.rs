@@ -21,7 +21,8 @@ use crate::plan::order::what_comes_first::Graph;
 use crate::plan::purpose::Purpose;
 use crate::topology::DriverKind;
 
-/// Turns the requested restarts into reboots, except those that an unfinished apply has done.
+/// Selects the hosts to reboot, skipping those that an unfinished apply has already rebooted. Fails if a reboot is
+/// impossible or unsafe.
 pub(super) fn select(
     draft: &mut Draft,
     seen: &Recording,
@@ -31,6 +32,7 @@ pub(super) fn select(
     let earlier = &seen.evidence.reboots();
     check_is_possible(draft)?;
     check_changes_nothing_else(draft, drifted, untried)?;
+
     for change in draft.plan.changes.iter_mut().filter(|change| change.kind == ChangeKind::Restart)
     {
         change.reason = "asked for by --reboot".into();
@@ -40,6 +42,7 @@ pub(super) fn select(
         }
     }
     draft.add(continuation(draft, earlier));
+
     let refusals = draft.changes.iter().filter_map(|change| {
         member_is_down(draft, change, earlier)
             .or_else(|| host_is_shared(draft, change))
@@ -48,7 +51,8 @@ pub(super) fn select(
     permit(refusals.collect()).map(drop)
 }
 
-/// A host whose reboot was requested may go down at any moment.
+/// Orders the reboots that an earlier apply has requested before all others, because those hosts may go down at any
+/// moment.
 pub(super) fn requested_first(graph: &mut Graph<'_>, earlier: &Reboots) {
     let (first, later): (Vec<_>, Vec<_>) = graph
         .node_indices()
@@ -60,6 +64,7 @@ pub(super) fn requested_first(graph: &mut Graph<'_>, earlier: &Reboots) {
     }
 }
 
+/// Refuses reboots if the members run on this host, or an alarm keeps the cluster from recording them.
 fn check_is_possible(plan: &Document) -> Result<(), Finding> {
     if plan.topology.driver.capabilities().runs_locally {
         return Err(Finding::refusal(
@@ -69,6 +74,7 @@ fn check_is_possible(plan: &Document) -> Result<(), Finding> {
         .detail("the `process` driver reboots nothing")
         .help("to restart only etcd, use `--restart` instead of `--reboot`"));
     }
+
     let alarms = [Disturbance::NoSpace, Disturbance::Corrupt];
     let Some(alarm) = alarms.into_iter().find_map(|alarm| plan.base.disturbance(alarm)) else {
         return Ok(());
@@ -77,7 +83,8 @@ fn check_is_possible(plan: &Document) -> Result<(), Finding> {
     Err(Finding { help: alarm.help, ..refusal.detail(alarm.message.as_str()) })
 }
 
-/// A host boots with what is on its disk, so a reboot cannot stand in for a restart that is due for another reason.
+/// Refuses reboots while any other change is pending. A host boots with what is on its disk, so a reboot cannot stand
+/// in for a restart that is due for another reason.
 fn check_changes_nothing_else(
     plan: &Document,
     drifted: &BTreeSet<Name>,
@@ -99,6 +106,7 @@ fn check_changes_nothing_else(
         };
         others.push(format!("{}: {why}", change.member));
     }
+
     if others.is_empty() { Ok(()) } else { Err(other_changes().details(others)) }
 }
 
@@ -107,7 +115,8 @@ pub(super) fn other_changes() -> Finding {
         .help("first apply the file without `--reboot`")
 }
 
-/// Nothing shows that a member would come back if it does not even serve now.
+/// Refuses reboots if this member is not serving, and its host is due for a reboot or has just had one. There is no
+/// evidence that such a member comes back after a reboot.
 fn member_is_down(plan: &Document, change: &Change, earlier: &Reboots) -> Option<Finding> {
     let live = plan.live(change)?;
     let is_concerned = change.kind == ChangeKind::Restart || earlier.is_done(live.id);
@@ -118,7 +127,7 @@ fn member_is_down(plan: &Document, change: &Change, earlier: &Reboots) -> Option
     })
 }
 
-/// Adds the ways to get a member back that holds up the reboots.
+/// Adds hints on how to bring back or replace a member that blocks the reboots.
 pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
     finding
         .help(format!("bring back {member}, and run the same command again"))
@@ -126,7 +135,8 @@ pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
 .help("if its host is gone, replace its entry in the file with one for a new host, and leave out `--reboot`")
 }
 
-/// Without a probe of the host, only the start time of etcd shows a reboot.
+/// Blocks a reboot that could not be detected afterwards. Without a probe of the host, only the start time of etcd
+/// shows a reboot.
 fn boot_would_not_show(plan: &Document, change: &Change, earlier: &Reboots) -> Option<Finding> {
     let live = plan.live(change).filter(|_| change.kind == ChangeKind::Restart)?;
     let would_show = plan.topology.driver.capabilities().probes_hosts || live.started_at.is_some();
@@ -147,12 +157,14 @@ fn host_is_shared(plan: &Document, change: &Change) -> Option<Finding> {
     Some(shared_host(own.address(), &own.name, &other.name))
 }
 
-/// The rules, the hooks and the numbers of a step are for one member.
+/// Builds the refusal to reboot a host with two members. A step's rules, hooks and voter counts assume that it stops
+/// only one.
 pub(super) fn shared_host(host: &str, member: &Name, other: &Name) -> Finding {
     Finding::refusal("E0561", format!("a reboot of `{host}` would stop both {member} and {other}"))
         .help("give each member a host of its own, or name only the other members in `--reboot`")
 }
 
+/// Warns that the plan continues an unfinished apply, and lists the reboots that have begun or finished.
 fn continuation(plan: &Document, earlier: &Reboots) -> Option<Finding> {
     let members = plan.changes.iter().filter_map(|change| plan.live(change));
     let lines = members.filter_map(|member| match earlier.0.get(&member.id)? {
@@ -162,6 +174,7 @@ fn continuation(plan: &Document, earlier: &Reboots) -> Option<Finding> {
         )),
         Reboot::Done => Some(format!("the host of {member} has booted, and is not rebooted again")),
     });
+
     let lines: Vec<_> = lines.collect();
     let warning = Finding::warning("W0560", "this continues the reboots of an unfinished apply");
     (!lines.is_empty()).then(|| warning.details(lines))
@@ -188,13 +201,13 @@ impl Document {
         self.topology.driver.kind != DriverKind::Ssh && self.reboot_program().is_none()
     }
 
-    /// The record of a run that has not begun.
+    /// Returns the initial record of reboots, in which every reboot of the plan is still due.
     pub(crate) fn due_reboots(&self) -> Reboots {
         let steps = self.steps.iter().filter(|step| matches!(step.op(), Op::Reboot { .. }));
         Reboots(steps.filter_map(|step| Some((step.member_id?, Reboot::Due))).collect())
     }
 
-    /// The steps whose hosts are checked while planning.
+    /// Returns the plan reduced to the steps whose hosts are checked while planning.
     pub(crate) fn left_to_check(&self, seen: &Recording) -> Self {
         if self.is_recovery() || self.purpose() == Purpose::Destroy {
             return self.clone();
@@ -202,6 +215,8 @@ impl Document {
         self.rest(&seen.live).without_begun_reboots(&seen.evidence.reboots())
     }
 
+    /// Returns the plan without the reboots that an earlier apply has begun.
+    ///
     /// A host whose reboot was requested may go down at any moment. So it is not checked, and its peers need not reach
     /// it until their own turn.
     pub(crate) fn without_begun_reboots(&self, earlier: &Reboots) -> Self {
@@ -223,7 +238,7 @@ impl Document {
         part
     }
 
-    /// A host as it is written, and the addresses that the observation has for it.
+    /// Returns `host` itself, and the addresses that it resolved to in the plan's observation.
     pub(crate) fn addresses_of<'a>(&'a self, host: &'a str) -> BTreeSet<&'a str> {
         let resolved = self.base.addresses.get(host).into_iter().flatten();
         resolved.map(String::as_str).chain([host]).collect()

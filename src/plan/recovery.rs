@@ -39,16 +39,16 @@ use roll_back::a_majority_is_out_of_reach;
 use roster::{Roster, RosterEntry, forget_other_clusters, identified};
 use warnings::who_was_a_member;
 
-/// How far a recovery may go.
+/// The methods that a recovery may use.
 #[derive(Clone, Copy)]
 pub(super) enum Means<'a> {
-    /// `recover`, with or without `--in-place`.
+    /// A restart or a restore, as `recover` allows, with or without `--in-place`.
     Any { in_place: bool },
     /// `--restart`, which starts the `named` members that are stopped, and then restarts those that are `reverted`.
     Start { named: &'a BTreeSet<Name>, reverted: &'a BTreeSet<Name> },
 }
 
-/// Restarts the old cluster if enough of it is left, and restores a new one otherwise.
+/// Proposes a restart of the old cluster if enough of its data is left, and otherwise the restore of a new cluster.
 pub(super) fn propose(
     draft: &mut Draft,
     remains: &RecoveryEvidence,
@@ -71,6 +71,7 @@ pub(super) fn propose(
         if continued.is_some() { remains.survey_before_restore() } else { remains.survey.clone() };
     draft.add(forget_other_clusters(topology, &mut survey));
     let survey = &identified(topology, survey);
+
     let roster = Roster::new(topology, survey, remains)?;
     second_cluster(&survey.disks)?;
     let serving = roll_back::cluster_to_give_up(&roster).filter(|_| may_roll_back);
@@ -79,6 +80,7 @@ pub(super) fn propose(
     backup::check_is_own(&roster, serving.is_some())?;
     check(&[data_is_of_another_cluster], &roster)?;
     check(ALWAYS, &roster)?;
+
     let lost_unseen = roster.members.iter().filter(|entry| entry.is_given_up());
     draft.plan.confirm_lost = lost_unseen.map(|entry| entry.name.clone()).collect();
 
@@ -94,6 +96,7 @@ pub(super) fn propose(
             _ => restore::propose(draft, &roster, serving, continued, in_place)?,
         },
     };
+
     if continued.is_none() {
         proposal.warnings.extend(half_done::start_warning(remains, &proposal.steps));
     }
@@ -106,6 +109,7 @@ pub(super) fn propose(
     if !starts_checked_binaries && let Some(refusal) = warnings::unfit_version(topology, remains) {
         return Err(refusal.into());
     }
+
     proposal.warnings.extend(who_was_a_member(&roster));
     proposal.warnings.extend(warnings::who_went_on_alone(&roster));
     proposal.warnings.extend(warnings::other_version(topology, remains));
@@ -126,7 +130,8 @@ struct Beginning {
     warning: Finding,
 }
 
-/// What happens to each member, by the name that the plan gives it.
+/// Builds a `Change` for each roster entry that is in the file or the member list. `change` supplies its kind and
+/// reason.
 fn changes(
     roster: &Roster<'_>,
     change: impl Fn(&RosterEntry<'_>) -> (ChangeKind, &'static str),

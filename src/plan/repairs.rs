@@ -1,4 +1,4 @@
-//! Repairs the members that a change has broken, before any sound member is touched.
+//! Repairs the members that a change has broken, before any healthy member is touched.
 //!
 //! | a member | the plan |
 //! |---|---|
@@ -112,7 +112,10 @@ pub(super) fn reverted(draft: &Draft, seen: &Recording, request: &Request) -> BT
     members.into_iter().map(|(entry, _)| entry.name.clone()).collect()
 }
 
-/// The request to fall back on if the whole change is refused. `None`: `--restart` does not name only members that are down.
+/// Returns the request to fall back on if the whole change is refused: it gives the file's settings only to the members
+/// that `--restart` names.
+///
+/// Returns `None` unless all of those are unhealthy and the cluster has a quorum.
 pub(crate) fn only_repairs(
     topology: &Topology,
     live: &Observation,
@@ -135,7 +138,7 @@ pub(crate) fn only_repairs(
     Some(Request { task, ..request.clone() })
 }
 
-/// The warning of a plan that only repairs, about the members that keep their settings.
+/// Warns that these members keep their old settings, because the plan only repairs the members that are down.
 pub(super) fn postponed(members: &BTreeSet<Name>) -> Option<Finding> {
     if members.is_empty() {
         return None;
@@ -163,8 +166,8 @@ pub(super) fn crash_loop_warnings(draft: &Draft, seen: &Recording) -> Vec<Findin
     warnings
 }
 
-/// Adds to a refused plan how to start its dead members without the rest of the change. A command is offered only if it
-/// `is_accepted` by the planner.
+/// Adds a hint to a refused plan on how to start its dead members without the rest of the change. A command is offered
+/// only if it `is_accepted` by the planner.
 pub(super) fn add_hint(
     draft: &mut Draft,
     seen: &Recording,
@@ -233,7 +236,7 @@ impl Document {
         crashing
     }
 
-    /// Whether the plan does nothing but start members, and this is one that it counts as down.
+    /// Whether the plan only starts or restarts members, and `name` is one of them and was down at planning time.
     pub(crate) fn revives(&self, name: &Name) -> bool {
         let is_down = |id: MemberId| self.base.member(id).is_some_and(|it| !it.health.may_run());
         self.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Restart { .. }))
@@ -260,6 +263,7 @@ fn facts_of<'r>(member: &LiveMember, seen: &'r Recording) -> Option<&'r HostFact
     seen.evidence.hosts.as_ref()?.facts_of_member(member.id)
 }
 
+/// Pairs the entries of the file with the live members that they match. Empty if the pairing fails.
 fn kept<'a>(
     topology: &'a Topology,
     live: &'a Observation,

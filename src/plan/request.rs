@@ -19,31 +19,31 @@ pub struct Request {
     pub task: Task,
     /// The topology file, and its digest.
     pub source: Source,
-    /// Warnings about that file.
+    /// The warnings from loading the topology file.
     pub warnings: Vec<Finding>,
-    /// `--allow-outage`.
+    /// Whether `--allow-outage` was given.
     pub allow_outage: bool,
-    /// `policy.onFailedJoin: remove`, for which a topology has no field.
+    /// Whether the file sets `policy.onFailedJoin: remove`. `Topology` has no field for this.
     pub removes_failed_joins: bool,
-    /// `policy.syncSettings`, likewise.
+    /// Whether the file sets `policy.syncSettings`.
     pub syncs_settings: bool,
-    /// `policy.allowOutage`, likewise.
+    /// Whether the file sets `policy.allowOutage`.
     pub allows_restart_outage: bool,
-    /// `policy.minHealthyTime`, likewise.
+    /// The file's `policy.minHealthyTime`: how long a canary must stay healthy.
     pub min_healthy_time: Option<TimeSpan>,
-    /// `policy.refresh`, unless `--refresh` or `--no-refresh` says otherwise.
+    /// Whether the hosts are read for drift: `policy.refresh`, unless `--refresh` or `--no-refresh` overrides it.
     pub refreshes: bool,
     /// The listen URLs that the file spells out, by member and variable. A topology cannot tell them from the defaults.
     pub listed_listeners: BTreeSet<(Name, String)>,
-    /// `hooks`, for which a topology has no field.
+    /// The file's `hooks`. `Topology` has no field for them.
     pub hooks: Hooks,
-    /// `driver.exec.reboot`, likewise.
+    /// The file's `driver.exec.reboot`: the program that reboots a host.
     pub reboot_program: Option<Vec<String>>,
-    /// `connect.via` and `connect.credentials`, likewise.
+    /// The file's `connect.via` and `connect.credentials`: how etcd is reached through its hosts.
     pub access: SshAccess,
 }
 
-/// Which planner proposes the steps.
+/// The kind of plan that is requested. It selects the planner that proposes the steps.
 #[derive(Clone, Debug)]
 pub enum Task {
     /// Makes the members match the file.
@@ -56,49 +56,49 @@ pub enum Task {
     Destroy,
     /// Brings back a cluster that has lost its quorum, or rolls one back to a backup.
     Recover {
-        /// `--in-place`.
+        /// Whether `--in-place` was given: a survivor continues with `--force-new-cluster`.
         in_place: bool,
     },
 }
 
-/// The flags that ask for more than the file says.
+/// The options of a change of members that do not come from the topology file.
 #[derive(Clone, Debug, Default)]
 pub struct ChangeRequest {
-    /// `--restart` and `--replace`.
+    /// The members that `--restart` and `--replace` name.
     pub members: Requests,
     /// `--reboot`: the members to restart are those whose hosts are rebooted.
     pub reboots: bool,
-    /// `--trust`.
+    /// The argument of `--trust`, which says whose data is correct if members hold different data.
     pub trust: Option<String>,
-    /// `--downgrade`.
+    /// Whether `--downgrade` allows a return to the previous minor version.
     pub downgrade: bool,
-    /// `--sync-settings`.
+    /// Whether `--sync-settings` was given: members whose settings differ from the file are restarted.
     pub sync_settings: bool,
-    /// `--bootstrap`, and a cluster answers: the plan may only finish that bootstrap.
+    /// Whether `--bootstrap` was given. If a cluster answers, the plan may only finish that bootstrap.
     pub continues_bootstrap: bool,
     /// The plan must not have a `disarm` step, which formats 1 and 2 lack. The removal of a corrupt member then disarms
     /// its alarm.
     pub omits_disarm: bool,
-    /// While the plan of an interrupted apply is made again: the members that it restarts. The hosts have changed since,
-    /// and cannot show which those were.
+    /// The members that an interrupted apply restarts. Set while its plan is rebuilt, because the hosts have changed
+    /// since and no longer show which members those were.
     pub begun_restarts: Option<BTreeSet<Name>>,
-    /// Likewise: the members in the order of that apply's steps.
+    /// The members in the order of an interrupted apply's steps. Set while its plan is rebuilt.
     pub begun_order: Vec<Name>,
     /// The whole change was refused, so only the members named by `--restart` get the file's settings.
     pub only_repairs: bool,
 }
 
-/// `--defragment` or `--free-space`.
+/// The maintenance that `--defragment` or `--free-space` requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpkeepRequest {
-    /// `--defragment`.
+    /// Defragments members: `--defragment`.
     Defragment {
-        /// The members that it names. `None`: `all`.
+        /// The members to defragment, or `None` for `all`.
         members: Option<Vec<Name>>,
-        /// `--if-free`.
+        /// The threshold of `--if-free`: a member with less space to free is skipped.
         if_free: Option<LeastFree>,
     },
-    /// `--free-space`.
+    /// Compacts the history, defragments the members, and disarms the NOSPACE alarm: `--free-space`.
     FreeSpace,
 }
 
@@ -109,7 +109,8 @@ impl Default for Task {
 }
 
 impl Request {
-    /// A digest of what the file says beyond its topology, if it says anything.
+    /// Returns a digest of the file's hooks, `onFailedJoin`, `syncSettings` and ssh access, or `None` if all have their
+    /// defaults.
     pub(super) fn extras_digest(&self) -> Option<String> {
         let extras = (self.hooks.clone(), self.removes_failed_joins, self.syncs_settings);
         if self.access.is_needed() {

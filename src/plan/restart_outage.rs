@@ -6,7 +6,10 @@ use crate::plan::Plan;
 use crate::plan::request::Request;
 use crate::topology::Topology;
 
-/// Whether the policy applies. A larger cluster may inherit it, and is small only on its way to or from three voters.
+/// Whether `policy.allowOutage` applies to this request.
+///
+/// The cluster must have fewer than three voters before and after the change: a larger cluster may inherit the policy,
+/// and be small only temporarily.
 pub(super) fn is_allowed(topology: &Topology, seen: &Recording, request: &Request) -> bool {
     let begun = seen.evidence.intent.iter().map(|intent| &intent.base);
     request.allows_restart_outage
@@ -16,7 +19,7 @@ pub(super) fn is_allowed(topology: &Topology, seen: &Recording, request: &Reques
         && begun.chain([&seen.live]).all(|cluster| cluster.voters().count() < 3)
 }
 
-/// Whether a step needs the permission. Only then do the plan and its id have it.
+/// Whether a restart in the plan suspends the quorum. Only then do the plan and its id include the permission.
 pub(super) fn is_needed(plan: &Plan) -> bool {
     plan.steps.iter().zip(plan.stages.iter().zip(plan.stages.iter().skip(1))).any(
         |(step, (before, after))| {

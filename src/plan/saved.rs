@@ -30,7 +30,7 @@ pub use crate::compat::planning::digest;
 
 const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 
-/// The part that is read first, because all other fields may differ in another format.
+/// The fields of a saved plan that are read first, because all others may differ in another format.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Header {
@@ -38,7 +38,7 @@ struct Header {
     requires: Option<serde_json::Value>,
 }
 
-/// The sections beside the plan itself.
+/// The fields of a saved document that are not part of `Plan`, except `requires`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Sections {
@@ -74,15 +74,18 @@ impl Document {
             silence,
             ..Self::new(plan, requires, hosts)
         };
+
         if !saved.is_intact(text) {
             return Err(edited().into());
         }
         Ok(saved.consistent(text).ok_or_else(edited)?)
     }
 
-    /// The digest depends on the order of fields, and neither source alone is reliable. The text has fields that this
-    /// release may not know, and our types have the original order, which `jq --sort-keys` may have changed in the
-    /// text.
+    /// Whether the plan's id is the digest of its saved content.
+    ///
+    /// Both the text and the parsed plan are tried, because the digest depends on the fields and their order. The text
+    /// may have fields that this release does not know. The parsed plan has the original order, which `jq --sort-keys`
+    /// may have changed in the text.
     fn is_intact(&self, text: &str) -> bool {
         // Unlike `serde_json::Map`, this keeps the order of the text.
         let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
@@ -99,6 +102,7 @@ impl Header {
         if format != json::FORMAT_VERSION && format != json::EXTENDED_FORMAT_VERSION {
             return Err(unsupported(format!("it has format {format}")));
         }
+
         let requires = self.requires.map(serde_json::from_value::<Requirements>).transpose();
         let requires = requires.map_err(|error| unsupported(format!("in `requires`: {error}")))?;
         let requires = requires.unwrap_or_default();
@@ -110,7 +114,7 @@ impl Header {
 }
 
 impl Document {
-    /// Judges a saved plan by today's rules. `Ok` has the kinds of warning that the plan lacks.
+    /// Judges a saved plan by the safety rules of this release. `Ok` has the kinds of warning that the plan lacks.
     pub(crate) fn check_safe_now(&self) -> Result<Vec<Finding>, Vec<Finding>> {
         let mut today = Draft::reopen(self);
         today.set_steps(self.purpose, self.steps.clone())?;
@@ -119,7 +123,8 @@ impl Document {
         Ok(today.findings.iter().filter(is_new).cloned().collect())
     }
 
-    /// This plan with its stages, if the derived fields in the text match what follows from the steps.
+    /// Returns this plan with its stages rebuilt, or `None` if the derived fields in `text` do not follow from the
+    /// steps.
     fn consistent(&self, text: &str) -> Option<Self> {
         let mut again = self.clone();
         (again.plan.steps, again.plan.stages) = (Vec::new(), vec![self.first_stage()]);
@@ -127,10 +132,12 @@ impl Document {
         if !self.is_recovery() {
             again.plan.limits.min_can_lose = Limits::from(&self.topology.policy).min_can_lose;
         }
+
         for step in &self.steps {
             again.plan.append(step.clone()).ok()?;
         }
         again.derive_fields();
+
         let is_same = json::write(&again) == json::write(self) && json::agrees(text, &again.plan);
         (is_same && again.names_every_member()).then_some(again)
     }
@@ -147,6 +154,7 @@ impl Document {
                     || entry.is_some_and(|entry| fits(entry, live))
             })
         };
+
         self.first_stage().members.len() == self.base.members.len()
             && self.changes.iter().all(is_known)
     }

@@ -1,4 +1,4 @@
-//! The one answer to "will etcd run on this host?". Each cause of failure has one function, which reads only facts.
+//! Checks whether etcd will start on a host. Each cause of failure has one function, which reads only facts.
 //!
 //! The caller decides what an obstacle means: `preflight.rs` refuses a plan for a certain one, and warns of the others.
 //! `diagnosis/outage.rs` explains an outage with them.
@@ -53,11 +53,11 @@ pub(crate) struct Start<'a> {
     pub changes: &'a [SettingChange],
     /// What was found on the hosts of the live members.
     pub peers: &'a [&'a Readiness],
-    /// The hook `install` has yet to provide the etcd that starts. That etcd is checked afterwards.
+    /// Whether the `install` hook has yet to install the etcd for this start. That etcd is checked afterwards.
     pub awaits_install: bool,
 }
 
-/// Which start is judged.
+/// The event that starts etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Occasion {
     /// The supervisor starts etcd by itself, as after a crash.
@@ -68,11 +68,11 @@ pub(crate) enum Occasion {
     AfterBoot,
 }
 
-/// Something that stands in the way of a start.
+/// A problem that prevents a start, or may prevent it.
 #[derive(Clone, Debug)]
 pub(crate) struct Obstacle {
     pub cause: Cause,
-    /// Its details are the evidence, and its help is the remedy.
+    /// The description of the problem, with the evidence as details and the remedy as hints.
     pub finding: Finding,
 }
 
@@ -84,7 +84,8 @@ impl Obstacle {
 
 type Check = (Cause, fn(&Start<'_>) -> Vec<Finding>);
 
-/// If one of these checks fails, most others are skipped: they would only report the same cause in other words.
+/// The checks that most others depend on. If one fails, most other findings are dropped, because they would only report
+/// the same cause in other words.
 const PREREQUISITES: &[Check] = &[
     (Cause::Program, program::exists),
     (Cause::Supervisor, supervisor::can_start),
@@ -129,7 +130,7 @@ const INSTALLATION: &[Check] = &[
     (Cause::Address, network::serves_kubelet_probes),
 ];
 
-/// These checks do not depend on the supervisor.
+/// The checks that do not depend on the supervisor.
 const READINESS: &[Check] = &[
     (Cause::Program, program::runs),
     (Cause::Program, program::version_fits),
@@ -143,7 +144,7 @@ const READINESS: &[Check] = &[
     (Cause::Unsupported, warn_about_skipped_checks),
 ];
 
-/// All that stands in the way of a start.
+/// Runs all checks for a start, and returns the obstacles that they find.
 pub(crate) fn obstacles(start: &Start<'_>) -> Vec<Obstacle> {
     let of_boot = if start.occasion == Occasion::AfterBoot { start.run(BOOT) } else { Vec::new() };
     let mut found = match container::obstacle_to_start(start) {
@@ -156,17 +157,19 @@ pub(crate) fn obstacles(start: &Start<'_>) -> Vec<Obstacle> {
         }
         None => start.run(PREREQUISITES),
     };
+
     let is_blocked = found.iter().any(Obstacle::is_certain);
     let mut others = [start.run(INSTALLATION), start.run(READINESS)].concat();
     others.retain(|other| !is_blocked || start.is_independent(other));
     found.extend(others);
+
     // If all settings are lost, that is said first.
     if settings::are_not_lost(start).is_empty() { [of_boot, found] } else { [found, of_boot] }
         .concat()
 }
 
 impl Start<'_> {
-    /// For the released `machines::preflight`, whose callers supply no other facts.
+    /// Runs only the readiness checks. Used by the released `machines::preflight`, whose callers supply no other facts.
     pub(crate) fn check_readiness(&self) -> impl Iterator<Item = Finding> {
         self.run(READINESS).into_iter().map(|obstacle| obstacle.finding)
     }
@@ -222,6 +225,7 @@ fn warn_about_skipped_checks(start: &Start<'_>) -> Vec<Finding> {
     } else if start.job.is_new() && start.facts.readiness.free_kib.is_none() {
         gaps.push("free space: the file system does not show it".into());
     }
+
     let message = format!("not everything was checked on `{}`", start.host());
     Vec::from_iter((!gaps.is_empty()).then(|| Finding::warning("W0514", message).details(gaps)))
 }

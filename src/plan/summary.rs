@@ -19,13 +19,15 @@ pub(crate) struct Turnover<'p> {
 }
 
 impl Document {
-    /// Saved plans are compared with these fields, so their meaning must never change.
+    /// Computes the fields that follow from the rest of the plan, such as member ids, performers and the summary. Saved
+    /// plans are compared with these fields, so their meaning must never change.
     pub(super) fn derive_fields(&mut self) {
         let reboots_by_hand = self.reboots_by_hand();
         let plan = &mut self.plan;
         plan.created_at.clone_from(&plan.base.observed_at);
         let id = plan.base.cluster_id.known();
         plan.cluster = Cluster { id, version: plan.base.version, ..plan.topology.cluster.clone() };
+
         let ids = plan
             .changes
             .iter()
@@ -39,6 +41,7 @@ impl Document {
                 ids = [(step.action.member.clone(), new_member)].into();
             }
             step.member_id = ids.get(&step.action.member).copied();
+
             let is_by_hand = |task: &HostTask| match step.op() {
                 Op::Reboot { .. } => reboots_by_hand,
                 _ => plan.topology.driver.is_by_hand(task),
@@ -49,6 +52,7 @@ impl Document {
                 None => Performer::Api,
             };
         }
+
         self.plan.applyable = !self.is_refused();
         self.plan.summary = self.summarized();
     }
@@ -87,12 +91,14 @@ impl<'p> Turnover<'p> {
                 changing.insert(&step.action.member);
             }
         }
+
         if purpose == Purpose::Bootstrap {
             joining.extend(plan.steps.first().map(|start| &start.action.member));
         }
         if purpose == Purpose::Destroy {
             leaving.extend(&changing);
         }
+
         changing.retain(|name| !joining.contains(name) && !leaving.contains(name));
         Self { joining, changing, leaving }
     }

@@ -23,18 +23,18 @@ use crate::topology::Topology;
 use remaining::RemainingStep;
 pub(crate) use restore::RestoreStage;
 
-/// What the cluster and the hosts show of an unfinished apply, which may be nothing.
+/// The evidence of an unfinished apply in the cluster and on the hosts. It may show that there is none.
 #[derive(Debug, Default)]
 pub struct UnfinishedWork {
     /// The operator's topology file.
     pub file: Option<Topology>,
-    /// The policy and hooks of that file.
+    /// The policy and hooks of the topology file.
     pub request: Request,
-    /// Absent if no member answers.
+    /// The observed cluster, or `None` if no member answers.
     pub live: Option<Observation>,
-    /// The intent, and what else the advised commands are planned from.
+    /// The stored intent, and the other evidence from which the suggested commands are planned.
     pub evidence: Evidence,
-    /// Empty if the hosts were not read.
+    /// The facts of the hosts. Empty if the hosts were not read.
     pub sites: Sites,
     /// Who holds the cluster's lock.
     pub lock_holder: Option<String>,
@@ -45,7 +45,7 @@ impl UnfinishedWork {
         self.record().is_some() || self.intent().is_some() || self.restore_stage().is_some()
     }
 
-    /// The cluster's record of the last apply, unless that has finished.
+    /// Returns the cluster's record of the last apply, if that apply has not finished.
     pub(crate) fn record(&self) -> Option<&LastApply> {
         self.live.as_ref()?.last_apply.as_ref().filter(|last| !last.finished)
     }
@@ -73,7 +73,7 @@ impl UnfinishedWork {
         moved.find(|member| is_down(member) && self.was_working_on(member))
     }
 
-    /// Describes what is left, and what the hosts have.
+    /// Describes the remaining steps, and the state of an unfinished restore on the hosts.
     pub(crate) fn description(&self) -> Vec<String> {
         let steps: Vec<_> = self.remaining().iter().map(ToString::to_string).collect();
         let mut lines = Vec::new();
@@ -91,6 +91,7 @@ impl UnfinishedWork {
         if self.restore_stage().is_some_and(|stage| stage != RestoreStage::Started) {
             return None;
         }
+
         let Some(live) = self.serving() else {
             let is_planned = self.allowed_outage() && self.moving_member().is_some();
             return (!is_planned).then(|| "the cluster has no quorum".to_owned());
@@ -99,7 +100,7 @@ impl UnfinishedWork {
             return None;
         }
 
-        // What was wrong when the plan was made is no surprise to it, and may be what it repairs.
+        // A problem that existed at planning time is expected, and may be what the plan repairs.
         let base = &self.intent()?.base;
         let is_new =
             |alarm| live.disturbances.contains_key(alarm) && !base.disturbances.contains_key(alarm);
@@ -108,6 +109,7 @@ impl UnfinishedWork {
         {
             return Some("an alarm blocks writes".to_owned());
         }
+
         let mut newly_down = self.down().filter(|member| base.down().all(|id| id != member.id));
         let other = newly_down.find(|member| !self.was_working_on(member))?;
         Some(format!("{other} is down"))
@@ -122,6 +124,7 @@ impl UnfinishedWork {
             self.continue_change(finding);
             self.undo_change()
         };
+
         match way_back {
             Ok(hints) => finding.help.extend(hints.into_iter().map(Into::into)),
             Err(why) => finding.details.push(format!("you cannot back out: {why}").into()),

@@ -1,4 +1,4 @@
-//! What a plan says about a change of etcd's version, besides its steps.
+//! Warnings and refusals about a change of etcd's version.
 
 use crate::base::finding::{Finding, code};
 use crate::base::version::Version;
@@ -20,6 +20,7 @@ pub(super) fn findings(plan: &Document, evidence: &Evidence) -> Vec<Finding> {
     let Some(to) = plan.topology.cluster.version.filter(|_| plan.has_step(Op::starts)) else {
         return Vec::new();
     };
+
     let mut findings = Vec::new();
     findings.extend(client_changes::crossed(&plan.base, features, to));
     if let Some((from, to)) = plan.upgrade() {
@@ -28,6 +29,7 @@ pub(super) fn findings(plan: &Document, evidence: &Evidence) -> Vec<Finding> {
         }
         findings.extend(need_raft_snapshots(from, to).then(|| raft_snapshot_notice(to)));
     }
+
     // The checks of the hosts judge all settings.
     if evidence.hosts.is_none() {
         findings.extend(removed_variables(plan, to));
@@ -36,6 +38,8 @@ pub(super) fn findings(plan: &Document, evidence: &Evidence) -> Vec<Finding> {
     findings
 }
 
+/// Warns of new members that may join with a different version from the target of the upgrade.
+///
 /// A new member starts with the etcd that its host has. The `install` hook does not run for it, because a package may
 /// start etcd on the empty data directory, as a new cluster.
 fn joins_without_upgrade(plan: &Document, hosts: Option<&Sites>, to: Version) -> Vec<Finding> {
@@ -50,6 +54,7 @@ fn joins_without_upgrade(plan: &Document, hosts: Option<&Sites>, to: Version) ->
             && plan.is_first_start_of_learner(step)
             && plan.version_to_install(step).is_none()
     });
+
     let warning = |name: &Name| {
         let installed =
             hosts.and_then(|hosts| hosts.of_entry(name)?.facts().ok()?.readiness.version);
@@ -66,9 +71,12 @@ fn joins_without_upgrade(plan: &Document, hosts: Option<&Sites>, to: Version) ->
             "install etcd {to} there first, or apply the file again to upgrade that member"
         )))
     };
+
     joins.filter_map(|step| warning(&step.action.member)).collect()
 }
 
+/// Refuses an upgrade to 3.6 if a database still lists removed members.
+///
 /// etcd 3.6 reads the members from the database, where `--force-new-cluster` and restores of older versions have left
 /// removed ones (etcd issue 20967). From 3.5.26 on, etcd deletes those when it starts.
 pub(crate) fn stale_members(disks: &DiskInspections) -> Option<Finding> {
@@ -76,6 +84,7 @@ pub(crate) fn stale_members(disks: &DiskInspections) -> Option<Finding> {
         let ids: Vec<_> = found.as_ref()?.stale_members.iter().map(ToString::to_string).collect();
         (!ids.is_empty()).then(|| format!("the database of {name} lists {}", ids.join(", ")))
     });
+
     let fixed = advised_release(Version::new(3, 5, 26));
     let finding =
         Finding::refusal("E0372", "members that were removed would come back with etcd 3.6")
@@ -95,6 +104,8 @@ impl Plan {
     }
 }
 
+/// Builds the warning about authentication commands while 3.4 and 3.5 run together.
+///
 /// 3.4 panics on the log entry of `AuthStatus`, and finds no password in the log entries that 3.5 writes (etcd pull
 /// request 11943).
 fn mixed_authentication(is_enabled: Option<bool>) -> Finding {
@@ -126,7 +137,7 @@ fn raft_snapshot_notice(Version { major, minor, .. }: Version) -> Finding {
     .detail("`apply` appends up to `--snapshot-count` + 6000 entries that change no key")
 }
 
-/// The variables of the file that its version lacks, whether that version is newer or older than the one that runs.
+/// Reports the variables in the file that etcd `to` does not support, for an upgrade or a downgrade.
 fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
     let running = plan.base.members.iter().filter_map(|member| member.version);
     let from = running.filter(|version| *version != to).min();
@@ -134,6 +145,7 @@ fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
     let mut variables: Vec<_> = variables.filter(|(_, value)| !value.is_empty()).collect();
     variables.sort();
     variables.dedup();
+
     let removed = variables
         .into_iter()
         .filter_map(|(name, value)| Removed::find(&Key::from_variable(name), value, to));

@@ -32,6 +32,7 @@ fn of_cluster(plan: &Document, has_hosts: bool) -> Vec<Finding> {
         // A recovery has its own warnings about what may be lost, and a new cluster has no quorum to lose.
         return bugs_of_next_version(plan).into_iter().chain(less_fault_tolerance(plan)).collect();
     }
+
     let of_the_plan = [
         no_voter_to_spare(plan),
         less_fault_tolerance(plan),
@@ -41,6 +42,7 @@ fn of_cluster(plan: &Document, has_hosts: bool) -> Vec<Finding> {
         quotas::differ_from_file(plan).filter(|_| !has_hosts),
         plan.base.another_cluster().filter(|_| !plan.is_refused()),
     ];
+
     let members = plan.changes.iter().filter_map(|change| {
         a_member_is_down(plan, change).or_else(|| data_is_sent_anew(plan, change))
     });
@@ -49,6 +51,7 @@ fn of_cluster(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     let members =
         members.chain(plan.changes.iter().filter_map(|change| listens_wider(plan, change)));
     let members = members.chain(plan.warnings_of_wipes());
+
     let mut lasting = plan.base.clone();
     for step in &plan.steps {
         if let Op::Disarm { alarm } = step.op() {
@@ -60,13 +63,16 @@ fn of_cluster(plan: &Document, has_hosts: bool) -> Vec<Finding> {
     }
     let troubles = troubles(&lasting).into_iter();
     let troubles = troubles.map(Finding::into_warning);
+
     of_the_plan.into_iter().flatten().chain(members).chain(troubles).collect()
 }
 
+/// Warns of the steps during which one more voter failure would lose the quorum.
 fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
     // If the cluster never has a spare voter, the table of steps already shows that.
     let has_spare = |step: &Step| step.before.can_lose() > 0 || step.after.can_lose() > 0;
     plan.steps.iter().find(|step| has_spare(step))?;
+
     let tight = plan.steps.iter().filter(|step| step.lowest.can_lose() == 0).map(|step| step.id);
     let tight: Vec<usize> = tight.collect();
     let runs = tight.chunk_by(|one, next| one + 1 == *next).map(|run| match run {
@@ -78,6 +84,7 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
         [step] => format!("step {step}"),
         _ => format!("steps {}", runs.collect::<Vec<_>>().join(", ")),
     };
+
     let finding = Finding::warning(
         code::NO_SPARE_VOTER,
         format!("during {steps}, one more voter failure stops the cluster"),
@@ -115,7 +122,8 @@ fn less_fault_tolerance(plan: &Plan) -> Option<Finding> {
     Some(finding.help(format!("if that is not intended, keep {before} voters in the file")))
 }
 
-/// The rule book judges the versions that run. A version that all members have already is a matter for `doctor`.
+/// Warns of known bugs in a version that the plan introduces. The safety rules judge the running versions, and `doctor`
+/// reports a version that all members already have.
 fn bugs_of_next_version(plan: &Plan) -> Option<Finding> {
     let wanted = plan.topology.cluster.version;
     let next = plan.steps.iter().find_map(|step| step.op().started_version(wanted))?;
@@ -124,13 +132,17 @@ fn bugs_of_next_version(plan: &Plan) -> Option<Finding> {
     known_bugs_of_target(next).filter(|_| is_new)
 }
 
-/// A script recognizes its member's data. An operator's program works on whichever host the file names.
+/// Warns if `driver.exec` programs stop members or clear their data without a `check` program.
+///
+/// etcdplan's own scripts recognize their member's data, but an operator's program acts on whichever host the file
+/// names.
 fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
     let driver = &plan.topology.driver;
     let is_unchecked = |step: &Step| {
         matches!(step.op(), Op::Stop { .. } | Op::Wipe { .. } | Op::PutAside { .. })
             && step.action.host_task().is_some_and(|task| driver.program(&task).is_some())
     };
+
     let finding = Finding::warning(
         "W0346",
         "etcdplan cannot verify that your programs stop or wipe the correct member",
@@ -139,6 +151,9 @@ fn programs_run_unchecked(plan: &Plan) -> Option<Finding> {
     (!driver.has_check() && plan.steps.iter().any(is_unchecked)).then_some(finding)
 }
 
+/// Warns of an unhealthy member that the plan leaves as it is, changes without checking its disk, or removes although
+/// it may be working.
+///
 /// A plan starts an unchanged member only on request. The disk of a dead member may be gone.
 fn a_member_is_down(plan: &Document, change: &Change) -> Option<Finding> {
     let (live, Change { kind, member, .. }) = (plan.live(change)?, change);
@@ -152,6 +167,7 @@ fn a_member_is_down(plan: &Document, change: &Change) -> Option<Finding> {
         }
         _ => return None,
     };
+
     let message = format!("{member} is {}, and {so}", live.health);
     let mut finding = Finding::warning(code::MEMBER_DOWN, message);
     finding.details.extend(live.reason.clone());
@@ -169,7 +185,8 @@ fn a_member_is_down(plan: &Document, change: &Change) -> Option<Finding> {
     Some(finding)
 }
 
-/// A replacement costs no spare voter, and the leader sends the whole database.
+/// Warns if a replacement makes the leader send a large database, where `data: copy` is an alternative. The advantage
+/// of the replacement is that it needs no spare voter.
 fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
     let (entry, live) = (plan.wanted(change)?, plan.live(change)?);
     let size = plan.base.db_size().filter(|size| *size > plan.topology.policy.copy_data_above)?;
@@ -177,6 +194,7 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
     if change.kind != ChangeKind::Replace || !could_copy || !live.health.may_run() {
         return None;
     }
+
     Finding::warning("W0311", format!("the leader sends {size} to the new {}", entry.name))
         .help(format!(
             "to stop the member and copy its data instead: set `data: copy` for {}",
@@ -185,11 +203,13 @@ fn data_is_sent_anew(plan: &Plan, change: &Change) -> Option<Finding> {
         .into()
 }
 
-/// The ssh driver checks the host itself. With other drivers, only the file shows a new member's settings.
+/// Warns if a new or moved member has https URLs, but no certificate in the file. The ssh driver checks the host
+/// itself. With other drivers, only the file shows a new member's settings.
 fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
     let entry = plan
         .wanted(change)
         .filter(|_| change.arrives() && !plan.topology.driver.capabilities().probes_hosts)?;
+
     let sides = [
         (&entry.peer_urls, "ETCD_PEER_CERT_FILE", "ETCD_PEER_AUTO_TLS"),
         (&entry.client_urls, "ETCD_CERT_FILE", "ETCD_AUTO_TLS"),
@@ -201,6 +221,7 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
             lacking.push(format!("`{certificate}`"));
         }
     }
+
     let message = format!(
         "{} has https URLs, and `host.env` has no {}",
         entry.name,

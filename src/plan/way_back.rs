@@ -14,11 +14,11 @@ use crate::plan::document::Document;
 use crate::plan::host_settings::reverts::keeps_originals;
 use crate::topology::Hook;
 
-/// The edit that undoes new settings if nothing has kept their originals.
+/// The instruction for undoing new settings whose original values were not saved.
 pub(crate) const NAME_OLD_VALUES: &str =
     "put the previous settings into the file, with an empty value for each that was not set";
 
-/// How far a change has reached.
+/// Which members an interrupted change has affected.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeReach {
     /// The members that were started with the change, by this run or an earlier one.
@@ -27,7 +27,7 @@ pub(crate) struct ChangeReach {
     pub begun: BTreeSet<Name>,
     /// The members that still have the unfinished change of a different file.
     pub earlier: BTreeSet<Name>,
-    /// The other members.
+    /// The members that the change has not affected.
     pub unchanged: BTreeSet<Name>,
     /// The changed members that are down.
     pub down: BTreeSet<Name>,
@@ -36,12 +36,12 @@ pub(crate) struct ChangeReach {
     pub is_file_unchanged: bool,
 }
 
-/// What undoes a change.
+/// How to undo a change, or why that is impossible.
 #[derive(Debug)]
 pub(crate) enum WayBack {
-    /// Do this, then apply the file with these flags.
+    /// The operator follows the instruction in `first`, then applies the file with `flags`.
     Apply { first: String, flags: Vec<Flag> },
-    /// No apply undoes it, for this reason.
+    /// No apply can undo the change, for the given reason.
     Closed(&'static str),
 }
 
@@ -51,7 +51,7 @@ pub(crate) const DATA_MAY_HAVE_MOVED: &str =
     "the data may already be on the new host, so finish the move and then move it back";
 
 impl Document {
-    /// The way back from a run of this plan.
+    /// Returns how to undo a run of this plan that has got as far as `reach`.
     pub(crate) fn way_back(&self, reach: &ChangeReach, has_quorum: bool) -> WayBack {
         if reach.has_removed_member {
             return WayBack::Closed(MEMBER_IS_REMOVED);
@@ -102,6 +102,7 @@ impl Document {
                 }
                 flags.push(Flag::Downgrade);
             }
+
             tasks.push(format!("set `cluster.version` to `{old}`"));
             if self.hooks().program(Hook::Install).is_none() && !self.writes_image() {
                 tasks.push(format!("reinstall etcd {old} on every host that has {new}"));
@@ -117,6 +118,7 @@ impl Document {
         if !reach.earlier.is_empty() {
             tasks.push("undo the earlier change too".to_owned());
         }
+
         if !has_quorum {
             flags.push(Flag::RESTART_ALL);
         } else if !restart.is_empty() {
@@ -124,10 +126,12 @@ impl Document {
             let members = self.base.members.iter().filter(|it| restart.contains(&self.name(it)));
             flags.push(Flag::Restart(Members::named(members)));
         }
+
         WayBack::Apply { first: tasks.join(", "), flags }
     }
 
-    /// The edit that undoes the settings of a start during an outage. Returns `None` if the file names none.
+    /// Returns the edit of the file that undoes the settings of a start during an outage, or `None` if the file has no
+    /// settings for it.
     pub(crate) fn way_back_from_start(&self, start: &Step) -> Option<&'static str> {
         if self.managed_settings(start).named.is_empty() {
             return None;
@@ -160,6 +164,7 @@ impl Document {
                 }
             }
         };
+
         if self.starts_of_old_members().any(may_write) {
             SettingsUndo::NameOldValues
         } else {
@@ -181,7 +186,7 @@ impl Document {
             })
     }
 
-    /// The version that the plan leaves, and the one that it goes to.
+    /// Returns the old and the new etcd version, if a member runs a different version from the file's.
     fn version_change(&self) -> Option<(Version, Version)> {
         let new = self.topology.cluster.version?;
         let old = self.base.members.iter().filter_map(|it| it.version).find(|old| *old != new)?;
@@ -194,7 +199,7 @@ impl Document {
     }
 }
 
-/// What it takes to give the members their old settings.
+/// The edit of the file that gives the members their old settings back.
 enum SettingsUndo {
     Nothing,
     Revert,

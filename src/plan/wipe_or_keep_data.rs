@@ -1,4 +1,4 @@
-//! Whether the step `wipe` deletes a member's data, or renames it because its hash has matched no other member's.
+//! Decides whether a `wipe` step deletes a member's data, or renames it because its hash has matched no other member's.
 //!
 //! The data of a member that does not answer cannot be compared, and a typo in the settings is enough to silence a member.
 //! So `apply` renames such data where it can, and warns before the confirmation where it cannot.
@@ -40,7 +40,7 @@ impl Prepared {
 }
 
 impl Plan {
-    /// Whether this member does not answer, and its data is renamed if its host has room for that.
+    /// Whether the plan wipes this member while it is down, so that its data is renamed instead if its host has room.
     pub(crate) fn renames_unseen_data_of(&self, member: MemberId) -> bool {
         self.cannot_keep_data().is_none() && self.unseen_wipes().any(|wiped| wiped.id == member)
     }
@@ -49,6 +49,7 @@ impl Plan {
         self.unseen_wipes().filter_map(|member| Some(self.cannot_keep_data()?.warning(member)))
     }
 
+    /// Returns the members that the plan wipes while they are down, so that their data cannot be compared.
     fn unseen_wipes(&self) -> impl Iterator<Item = &LiveMember> {
         let wipes = self.steps.iter().filter(|step| matches!(step.op(), Op::Wipe { .. }));
         let members = wipes.filter_map(|step| self.base.member(step.member_id?));
