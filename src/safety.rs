@@ -54,9 +54,9 @@ pub use crate::compat::planning::assess;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Limits {
-    /// `policy.minCanLose` as a number.
+    /// How many voter failures the cluster must tolerate: `policy.minCanLose`. Not set for `auto`.
     pub min_can_lose: Option<i64>,
-    /// `--allow-outage`.
+    /// Whether steps may cause an outage: `--allow-outage`.
     pub allow_outage: bool,
 }
 
@@ -71,7 +71,7 @@ impl From<&Policy> for Limits {
     }
 }
 
-/// An action on a cluster, as every rule sees it.
+/// The input of every rule: an action, the cluster before it, the evidence, and the resulting voter counts.
 #[derive(Debug)]
 struct Case<'a> {
     cluster: &'a ClusterModel,
@@ -85,10 +85,11 @@ struct Case<'a> {
     after: Standing,
 }
 
-/// A rule returns a finding if something is wrong.
+/// A safety rule, which returns a finding if something is wrong with the action.
 type Rule = fn(&Case<'_>) -> Option<Finding>;
 
-/// If members hold different data, the advice of any other rule could destroy the right copy. So this comes first.
+/// The rules about members that hold different data. They run first, because the advice of any other rule could destroy
+/// the correct copy.
 const DATA_RULES: &[Rule] = &[divergence::differing_data_does_not_spread];
 
 /// The rules about the model, in reporting order.
@@ -153,6 +154,7 @@ pub(crate) fn judge(
         (cluster.standing(), cluster.lowest(action, &next), next.standing());
     let (op, member) = (action.op(), &action.member);
     let case = &Case { cluster, action, op, member, evidence, limits, before, lowest, after };
+
     let findings = |rules: &'static [Rule]| rules.iter().filter_map(|rule| rule(case));
     let mut warnings = permit(findings(DATA_RULES).collect())?;
     warnings.extend(permit(findings(RULES).chain(known_bugs::met_by(case)).collect())?);
@@ -198,7 +200,7 @@ impl<'a> Case<'a> {
     }
 }
 
-/// A voter or learner that is not healthy.
+/// Whether a voter or learner is not healthy.
 fn is_down((_, member): &(&Name, &Member)) -> bool {
     member.health != Health::Healthy
 }

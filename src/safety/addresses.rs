@@ -18,15 +18,15 @@ fn new_peer_urls<'a>(case: &Case<'a>) -> Option<&'a Urls> {
     }
 }
 
-/// etcd does not validate peer URLs in `MemberUpdate`, and a malformed or empty list puts every other member
-/// into a crash loop (etcd issue 9173).
+/// Refuses malformed or empty peer URLs. etcd does not validate peer URLs in `MemberUpdate`, and a malformed or empty
+/// list puts every other member into a crash loop (etcd issue 9173).
 pub(super) fn peer_urls_are_valid(case: &Case<'_>) -> Option<Finding> {
     let problem = new_peer_urls(case)?.as_peer_urls().err()?;
     let help = "write scheme, host and port: `http://10.0.4.11:2380`";
     Some(Finding::refusal("E0325", problem).detail(case.action.doing()).help(help))
 }
 
-/// etcd answers `Peer URLs already exists`.
+/// Refuses a peer URL that another member has. etcd would answer `Peer URLs already exists`.
 pub(super) fn peer_urls_are_free(case: &Case<'_>) -> Option<Finding> {
     let (owner, url) = new_peer_urls(case)?.iter().find_map(|url| {
         let has_url =
@@ -38,7 +38,8 @@ pub(super) fn peer_urls_are_free(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// etcd advertises `localhost` by default, which only members on the same machine can reach.
+/// Refuses peer URLs that members on other machines cannot reach. etcd advertises `localhost` by default, which only
+/// members on the same machine can reach.
 pub(super) fn members_find_each_other(case: &Case<'_>) -> Option<Finding> {
     let new = new_peer_urls(case).filter(|urls| !urls.is_empty())?;
     let (name, urls) = case.other_members().find_map(|(name, other)| {
@@ -51,15 +52,19 @@ pub(super) fn members_find_each_other(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// Older servers list a learner as a voter once its URLs are updated. It can then neither be
-/// promoted nor demoted (etcd issue 21694).
+/// Refuses to update the peer URLs of a learner, unless all members have the fix for the following bug.
+///
+/// Older servers list a learner as a voter once its URLs are updated. It can then neither be promoted nor demoted (etcd
+/// issue 21694).
 pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
     let fixed_in_3_5 = Version::new(3, 5, 31)..Version::new(3, 6, 0);
     let updates = matches!(case.op, Op::UpdatePeerUrls { .. });
     when(updates && case.target()?.role == Role::Learner)?;
+
     let is_fixed = |version| fixed_in_3_5.contains(&version) || version >= Version::new(3, 6, 12);
     let mut members = case.cluster.members.values();
     members.find(|member| !member.version.is_some_and(is_fixed))?;
+
     let message = format!("etcd would list the learner {} as a voter", case.member);
     Finding::refusal("E0324", message)
         .detail("etcd issue 21694, fixed in 3.5.31 and 3.6.12")
@@ -67,8 +72,10 @@ pub(super) fn learners_keep_their_urls(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// If its peers do not trust its certificate, a member that switches to https cannot hand over leadership,
-/// and writes fail for 3 to 4 s. A new member is promoted, and then lost seconds later.
+/// Refuses the cluster's first https peer URL, or only warns with `--allow-outage`.
+///
+/// If its peers do not trust its certificate, a member that switches to https cannot hand over leadership, and writes
+/// fail for 3 to 4 s. A new member is promoted, and then lost seconds later.
 ///
 /// No API shows which members have certificates. The only evidence is a member that already uses https.
 pub(super) fn certificates_come_first(case: &Case<'_>) -> Option<Finding> {
@@ -76,11 +83,13 @@ pub(super) fn certificates_come_first(case: &Case<'_>) -> Option<Finding> {
     when(has_tls(new_peer_urls(case)?))?;
     when(!case.cluster.members.values().any(|member| has_tls(&member.peer_urls)))?;
     let (other, _) = case.other_members().next()?;
+
     let member = case.member;
     if case.limits.allow_outage {
         let message = format!("members that have no certificate yet will not reach {member}");
         return Some(Finding::warning("W0302", message).detail("allowed by `--allow-outage`"));
     }
+
     Finding::refusal("E0327", format!("{member} would be the first member with https for peers"))
         .detail(format!(
             "{other} uses http, and etcdplan cannot verify that it trusts the certificate"

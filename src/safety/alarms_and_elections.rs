@@ -9,7 +9,7 @@ use crate::cluster::observation::{Disturbance, LastApply, Observation};
 use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
-/// What is wrong with a live cluster as a whole.
+/// Returns the problems of a live cluster as a whole: a lost quorum first, then alarms and other disturbances.
 pub fn troubles(live: &Observation) -> Vec<Finding> {
     let mut troubles: Vec<_> =
         live.disturbances.keys().filter_map(|what| live.disturbance(*what)).collect();
@@ -32,9 +32,11 @@ pub fn unfinished_apply(live: &Observation) -> Option<Finding> {
         .into()
 }
 
-/// Alarms, downgrades and disagreements must be resolved before members change.
+/// Blocks membership changes and interruptions during an alarm, election, downgrade or disagreement, except those that
+/// may resolve it.
 pub(super) fn nothing_disturbs(case: &Case<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
+
     let stands_in_the_way = |what: &&Disturbance| match what {
         // Restarts with a larger quota or another version resolve NOSPACE and a downgrade. A recovered
         // cluster needs its members back before space is freed.
@@ -50,6 +52,7 @@ pub(super) fn nothing_disturbs(case: &Case<'_>) -> Option<Finding> {
         // This alarm affects only the member that it names, and is harmless once that member has left.
         Disturbance::Corrupt => false,
     };
+
     let what = *case.cluster.disturbances.iter().find(stands_in_the_way)?;
     let mut finding = what.finding();
     // No space can be freed while members hold different data, so that advice would lead back here.
@@ -67,13 +70,16 @@ fn undoes_upgrade(case: &Case<'_>) -> bool {
     matches!((case.op, runs), (Op::Restart { version: Some(to), .. }, Some(runs)) if to.is_minor_before(runs))
 }
 
-/// A corrupt member's data differs from the others', so no running member changes while it is listed.
+/// Refuses to add members, or to change or interrupt other running ones, while a corrupt member is listed, because its
+/// data differs from theirs.
 pub(super) fn a_corrupt_member_leaves_first(case: &Case<'_>) -> Option<Finding> {
     when(case.changes_members() || case.interrupts())?;
     let health = case.target().map(|member| member.health);
     when(health != Some(Health::Corrupt))?;
+
     let corrupt = case.other_members().filter(|(_, other)| other.health == Health::Corrupt);
     let corrupt: Vec<_> = corrupt.map(|(name, _)| name).collect();
+
     // The removal of the corrupt member may have to wait for these two. A member that comes back may receive the
     // leader's database.
     let comes_back = case.op.restarts()
@@ -81,6 +87,7 @@ pub(super) fn a_corrupt_member_leaves_first(case: &Case<'_>) -> Option<Finding> 
         && !corrupt.iter().any(|name| case.cluster.leads(name));
     let never_started = case.op == Op::Remove && health == Some(Health::Unstarted);
     when(!comes_back && !never_started)?;
+
     let name = corrupt.first()?;
     let finding = Finding::refusal("E0331", format!("{name} holds different data from the others"))
         .detail("the CORRUPT alarm is active for it");

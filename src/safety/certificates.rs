@@ -22,6 +22,7 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
     // Without a quorum, a restart can make nothing worse.
     when(case.op.starts() && live.has_tls_peers() && live.standing().has_quorum())?;
     let member = case.evidence.member(case.member).filter(|member| member.health.may_run())?;
+
     let now = seconds(&live.observed_at)?;
     let is_listed = |id| names.get(&id).is_some_and(|name| case.cluster.members.contains_key(name));
     let others: Vec<_> =
@@ -37,6 +38,7 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
     if let Some(refusal) = lacks_name_or_usage(case, member, &others) {
         return Some(refusal);
     }
+
     let shown = |member: &LiveMember| fault_in_handshake(certificates, member, now);
     let own = match certificates.at_next_start.get(case.member) {
         Some(NextStart::Unusable(why)) => Some(why.as_str().to_owned()),
@@ -50,15 +52,19 @@ pub(super) fn member_can_come_back(case: &Case<'_>) -> Option<Finding> {
         None if *probes_hosts || !case.op.restarts() => None,
         None => shown(member),
     };
+
     let mut faults: Vec<_> =
         others.into_iter().filter_map(|other| Some((other, shown(other)?))).collect();
     faults.extend(own.map(|own| (member, own)));
     if !faults.is_empty() {
         return Some(refusal(member, faults));
     }
+
     if *probes_hosts { None } else { unchecked(certificates) }
 }
 
+/// Refuses a start if a peer certificate lacks a host name or key usage that the member needs to rejoin.
+///
 /// A restart that may correct its member's own certificate is allowed while the others still wait for theirs.
 fn lacks_name_or_usage(
     case: &Case<'_>,
@@ -76,6 +82,7 @@ fn lacks_name_or_usage(
             };
             Some((*others.iter().find(is_unreachable)?, Lack::Name))
         })?;
+
     let message =
         format!("{member} would not be able to rejoin: the peer certificate of {owner} {lack}");
     let address = (lack == Lack::Name && owner.id != member.id).then(|| {
@@ -85,7 +92,7 @@ fn lacks_name_or_usage(
     Some(Finding::refusal("E0360", message).details(address).help(lack.remedy()))
 }
 
-/// What is wrong with the certificate that a member shows to its peers.
+/// Describes what is wrong with the certificate that a member presents to its peers, if anything.
 fn fault_in_handshake(seen: &Certificates, member: &LiveMember, now: i64) -> Option<String> {
     if let Some(url) = seen.unusable.get(&member.id) {
         return Some(format!("`{url}` presents no certificate"));
@@ -95,6 +102,7 @@ fn fault_in_handshake(seen: &Certificates, member: &LiveMember, now: i64) -> Opt
     })
 }
 
+/// Warns of the peer URLs whose certificates could not be checked.
 fn unchecked(seen: &Certificates) -> Option<Finding> {
     let hidden = seen.unreached.iter().map(|url| format!("there was no handshake with `{url}`"));
     let message = "the peer certificates were not checked, and a restart needs valid ones";

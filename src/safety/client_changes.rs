@@ -6,8 +6,10 @@ use crate::cluster::observation::Observation;
 use crate::evidence::features::{Features, WITH_GUARDED_CALLS, arrives};
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 
+/// A change in etcd that can lock existing clients out.
 struct ClientChange {
-    /// The first release that has it in each minor version, the oldest first. All later minor versions have it.
+    /// The first release with the change in each minor version, oldest first. All later minor versions have the change
+    /// too.
     since: &'static [Version],
     can_concern: fn(&Observation, Features) -> bool,
     what: &'static str,
@@ -16,8 +18,9 @@ struct ClientChange {
     source: &'static str,
 }
 
-/// Omits what only concerns a client that has exceeded its permissions, as in nested transactions. The change log of 3.5
-/// also drops the path `/v3beta`, but 3.5 and 3.6 still serve it.
+/// The known changes, except those that only affect clients that exceed their permissions, as in nested transactions.
+///
+/// The change log of 3.5 also drops the path `/v3beta`, but 3.5 and 3.6 still serve it.
 const CLIENT_CHANGES: &[ClientChange] = &[
     ClientChange {
         since: WITH_GUARDED_CALLS,
@@ -47,13 +50,15 @@ const CLIENT_CHANGES: &[ClientChange] = &[
     },
 ];
 
-/// A warning for each change that arrives with this version, and can concern this cluster.
+/// Returns a warning for each change that the move to version `to` introduces, and that can affect this cluster's
+/// clients.
 pub(crate) fn crossed(live: &Observation, features: Features, to: Version) -> Vec<Finding> {
     let running = || live.members.iter().filter_map(|member| member.version);
     let crossed = CLIENT_CHANGES.iter().filter(|change| {
         running().any(|from| arrives(from, to, change.since))
             && (change.can_concern)(live, features)
     });
+
     let warning = |ClientChange { what, who, help, source, .. }: &ClientChange| {
         Finding::warning("W0372", format!("etcd {to} can lock clients out: {what}"))
             .detail(*who)

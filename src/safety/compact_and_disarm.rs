@@ -1,4 +1,4 @@
-//! What compacting and disarming need besides a quorum.
+//! The rules for compacting and for disarming alarms, apart from the need for a quorum.
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
@@ -9,21 +9,22 @@ use crate::cluster::op::{AlarmKind, Op};
 use crate::evidence::databases::{leaves_room, with_more_room};
 use crate::safety::{Case, NamedEvidence, when};
 
-/// etcd applies no compaction during a CORRUPT alarm.
+/// Blocks a compaction while the cluster is corrupt or inconsistent. etcd applies no compaction during a CORRUPT alarm.
 pub(super) fn only_sound_data_is_compacted(case: &Case<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Compact { .. }))?;
     let mut alarms = [Disturbance::Corrupt, Disturbance::Inconsistent].into_iter();
     alarms.find(|alarm| case.cluster.disturbances.contains(alarm)).map(Disturbance::finding)
 }
 
-/// Without its alarm, a corrupt member would serve its data again.
+/// Refuses to disarm the CORRUPT alarm while a corrupt member is listed. Without its alarm, a corrupt member would
+/// serve its data again.
 pub(super) fn corrupt_members_keep_their_alarm(case: &Case<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Disarm { alarm: AlarmKind::Corrupt }))?;
     when(case.cluster.members.values().any(|member| member.health == Health::Corrupt))?;
     Some(Disturbance::Corrupt.finding())
 }
 
-/// If a member is still out of space, the first write would raise the alarm again.
+/// Refuses to disarm the NOSPACE alarm while a member is still full, because the first write would raise it again.
 pub(super) fn all_have_room(case: &Case<'_>) -> Option<Finding> {
     when(case.op == Op::Disarm { alarm: AlarmKind::NoSpace })?;
     still_full(case.evidence, None)
@@ -43,7 +44,8 @@ pub(crate) fn alarm_is_back(evidence: &NamedEvidence) -> Finding {
     explained.unwrap_or_else(again).into_error()
 }
 
-/// `assumed_quota` stands in for the quota of the members that do not report theirs.
+/// Returns a refusal with the fitting remedy if any member's database is still full. `assumed_quota` stands in for the
+/// quota of the members that do not report theirs.
 fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<Finding> {
     let (live, databases) = (&evidence.live, evidence.databases.as_ref()?);
     let has_room = |member: &LiveMember, size| {
@@ -52,15 +54,18 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
     let is_full = |member: &&LiveMember| member.db_size.is_some_and(|size| !has_room(member, size));
     let full = || live.members.iter().filter(is_full);
     let size = full().filter_map(|member| member.db_size).max()?;
+
     let finding = Finding::refusal("E0383", "the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
     if full().all(|member| member.role == Role::Learner) {
         return Some(finding.help(Hint::new("a learner cannot be defragmented, so replace it, with a file that changes nothing else").run(Flag::Replace(Members::named(full())).and(Flag::AllowOutage))));
     }
+
     let cut_off: Vec<_> = full().filter(|member| member.health == Health::Isolated).collect();
     if !cut_off.is_empty() {
         return Some(finding.help(Hint::new("only a healthy member is defragmented, so restart it, with a file that changes nothing else").run(Flag::Restart(Members::named(&cut_off)).and(Flag::AllowOutage))));
     }
+
     // A member that was down has neither compacted nor defragmented, so the others show what it could free.
     let least = live.members.iter().filter_map(|member| Some(databases.get(member)?.in_use)).min();
     if full().all(|member| least.is_some_and(|Size(size)| has_room(member, Size(size + size / 4))))
@@ -69,6 +74,7 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
             finding.detail("much of that space can be freed, so run `--free-space` again"),
         );
     }
+
     let keys = full().filter_map(|member| databases.get(member)?.keys).max();
     let keys = keys.map(|keys| format!("; the number of keys is {keys}")).unwrap_or_default();
     let finding = finding.detail(format!("keys and leases take that space{keys}"));

@@ -1,4 +1,4 @@
-//! No data is used twice, forgotten, or cleared by mistake.
+//! The rules that keep a member's data from being used twice, forgotten, or cleared by mistake.
 
 use crate::base::finding::{Finding, code};
 use crate::base::help::{Flag, Hint};
@@ -7,7 +7,8 @@ use crate::cluster::model::Member;
 use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
-/// A member that has forgotten its votes may vote twice: two leaders, and lost writes.
+/// Refuses to start a member whose data is gone. It has forgotten its votes and may vote twice, which can cause two
+/// leaders and lost writes.
 pub(super) fn nobody_starts_without_data(case: &Case<'_>) -> Option<Finding> {
     when(case.op.starts() && case.target()?.health == Health::Wiped)?;
     Finding::refusal("E0342", format!("the data directory of {} is empty", case.member))
@@ -16,7 +17,7 @@ pub(super) fn nobody_starts_without_data(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// The alarm and the data stay as they are, so the restart would never be done.
+/// Refuses to restart a corrupt member. Its alarm and data would not change, so the step would never finish.
 pub(super) fn no_restart_cures_corruption(case: &Case<'_>) -> Option<Finding> {
     when(case.op.restarts() && case.target()?.health == Health::Corrupt)?;
     Finding::refusal(
@@ -27,22 +28,26 @@ pub(super) fn no_restart_cures_corruption(case: &Case<'_>) -> Option<Finding> {
     .into()
 }
 
-/// Two processes with one id both vote, and etcd 3.4 keeps them alive without an error. Data that is
-/// copied while a process writes to it is incomplete. A dead process may come back by itself.
+/// Blocks starting a member that may already be running, and moving or reusing the data of one that is not stopped.
+///
+/// Two processes with one id both vote, and etcd 3.4 keeps them alive without an error. Data that is copied while a
+/// process writes to it is incomplete. A dead process may come back by itself.
 pub(super) fn data_is_used_once(case: &Case<'_>) -> Option<Finding> {
     let Member { health, data_moved, .. } = *case.target()?;
     let takes_data =
         matches!(case.op, Op::PutAside { .. } | Op::MoveData { .. } | Op::ForceNewCluster { .. });
+
     // If its data has moved to another host, its old process was stopped permanently.
     if matches!(case.op, Op::Start { .. }) && health == Health::Unknown && !data_moved {
         let message = format!("{} may already be running: it is {health}", case.member);
         return Some(Finding::not_yet("E0341", message));
     }
+
     when(takes_data && health != Health::Stopped && !case.cluster.satisfies(case.action))?;
     Some(Finding::refusal("E0341", format!("{} must be stopped: it is {health}", case.member)))
 }
 
-/// The data of a listed member holds its votes.
+/// Refuses to clear a member's data until it is removed and stopped. The data of a listed member holds its votes.
 pub(super) fn only_data_of_nobody_is_cleared(case: &Case<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Wipe { .. }) || puts_removed_aside(case))?;
     when(case.cluster.leftover.contains(case.member) || case.target().is_some())?;
@@ -51,7 +56,7 @@ pub(super) fn only_data_of_nobody_is_cleared(case: &Case<'_>) -> Option<Finding>
         .into()
 }
 
-/// If the others still ran, two clusters would accept writes.
+/// Refuses the steps of a restore while another voter may be running, because two clusters would then accept writes.
 pub(super) fn only_a_lost_cluster_is_restored(case: &Case<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::PutAside { .. }) || case.op.replaces_cluster())?;
     when(!puts_removed_aside(case))?;
@@ -64,7 +69,8 @@ pub(super) fn only_a_lost_cluster_is_restored(case: &Case<'_>) -> Option<Finding
     .into()
 }
 
-/// A recovery renames and keeps the data of listed members. For a removed member, renaming replaces the wipe.
+/// Whether the action renames the data of a removed member. A recovery renames and keeps the data of listed members.
+/// For a removed member, renaming replaces the wipe.
 fn puts_removed_aside(case: &Case<'_>) -> bool {
     matches!(case.op, Op::PutAside { .. }) && case.cluster.uncleared.contains(case.member)
 }

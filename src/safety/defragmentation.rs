@@ -11,7 +11,8 @@ use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
-/// A learner refuses the call (`isRPCSupportedForLearner` in etcd's `v3rpc/util.go`).
+/// Blocks the defragmentation of a learner or an unhealthy voter. A learner refuses the call
+/// (`isRPCSupportedForLearner` in etcd's `v3rpc/util.go`).
 pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
     let (name, member) = (case.member, case.target()?);
@@ -25,19 +26,22 @@ pub(super) fn only_healthy_voters_are_defragmented(case: &Case<'_>) -> Option<Fi
             )
             .into();
     }
+
     when(member.health != Health::Healthy)?;
     Finding::not_yet("E0381", format!("cannot defragment {name}: it is {}", member.health))
         .help(format!("bring back {name}"))
         .into()
 }
 
-/// A voter that answers without serving reads may be about to receive a snapshot, or be defragmenting.
+/// Delays a defragmentation while another voter is behind or has no leader. A voter that answers without serving reads
+/// may be about to receive a snapshot, or be defragmenting.
 pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
     when(
         matches!(case.op, Op::Defragment { .. })
             && case.before.has_quorum()
             && !case.limits.allow_outage,
     )?;
+
     let (name, _) = case
         .other_voters()
         .find(|(_, voter)| matches!(voter.health, Health::Behind | Health::Leaderless))?;
@@ -47,7 +51,8 @@ pub(super) fn voters_catch_up_first(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// Before 3.4.38, 3.5.23 and 3.6.5, a member that applies a snapshot while it defragments corrupts its data.
+/// Delays a defragmentation while any member sends or receives a snapshot. Before 3.4.38, 3.5.23 and 3.6.5, a member
+/// that applies a snapshot while it defragments corrupts its data.
 pub(super) fn no_snapshot_is_under_way(case: &Case<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
     let databases = case.evidence.databases.as_ref()?;
@@ -55,12 +60,14 @@ pub(super) fn no_snapshot_is_under_way(case: &Case<'_>) -> Option<Finding> {
         databases.get(member).is_some_and(|database| database.transfers_snapshot)
     };
     let member = case.evidence.live.members.iter().find(is_busy)?;
+
     let message =
         format!("{} must wait: {member} is sending or receiving a snapshot", case.action.doing());
     Some(Finding::not_yet("E0382", message))
 }
 
-/// A defragmentation cannot close the old file while a backup is read from it, and blocks its member for all that time.
+/// Delays a defragmentation while a backup is read from its member. It could not close the old file until the backup
+/// ends, and would block the member for all that time.
 pub(super) fn no_backup_is_read(case: &Case<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::Defragment { .. }))?;
     let member = case.evidence.member(case.member)?;

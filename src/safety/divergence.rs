@@ -8,9 +8,11 @@ use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::safety::{Case, NamedEvidence, when};
 
+/// Refuses actions that could copy the wrong data or discard the correct data, while members hold different data.
 pub(super) fn differing_data_does_not_spread(case: &Case<'_>) -> Option<Finding> {
     let Case { cluster, action, evidence: NamedEvidence { trust, .. }, .. } = case;
     when(trust.differing.iter().any(|name| cluster.members.contains_key(name)))?;
+
     let health = cluster.members.get(&action.member).map(|member| member.health);
     let is_led_well =
         cluster.healthy_voters().any(|voter| trust.trusted.contains(voter) && cluster.leads(voter));
@@ -39,5 +41,6 @@ pub(super) fn differing_data_does_not_spread(case: &Case<'_>) -> Option<Finding>
         | Op::EnableDowngrade { .. }
         | Op::CancelDowngrade => true,
     };
+
     if is_allowed { None } else { trust.refusal.clone() }
 }

@@ -14,26 +14,28 @@ use crate::evidence::databases::Databases;
 use crate::evidence::features::Features;
 use crate::safety::{NextQuota, Trust};
 
-/// What the rules know besides the model. By default they know nothing, and only the model counts.
+/// The evidence that the rules use besides the cluster model. The default is empty, so that only the model is judged.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct NamedEvidence {
     /// The observation that the evidence belongs to.
     pub live: Observation,
-    /// What the plan calls each member of that observation.
+    /// The plan's name for each member of `live`.
     pub names: BTreeMap<MemberId, Name>,
     pub trust: Trust,
-    /// Why too few voters are healthy, if they are only too slow. The model takes them for voters without a leader.
+    /// The finding to report instead of a lost quorum if voters are only too slow. The model treats such voters as
+    /// leaderless.
     pub overload: Option<Finding>,
     /// The pairs of followers that cannot reach each other.
     pub broken_links: Vec<[Name; 2]>,
     pub certificates: Certificates,
     pub features: Features,
     pub disk_with_v2_keys: Option<Name>,
-    /// Absent while steps are judged in advance: sizes and snapshot transfers change from one step to the next.
+    /// The state of each member's database. Absent while steps are judged in advance: sizes and snapshot transfers
+    /// change from one step to the next.
     pub databases: Option<Databases>,
-    /// For each member that the plan starts with a known limit.
+    /// The next quota of each member that the plan starts with a known limit.
     pub next_quotas: BTreeMap<Name, NextQuota>,
-    /// The members on whose host the hook `install` may have left an etcd that has not run there yet.
+    /// The members on whose host the `install` hook may have left an etcd that has not run there yet.
     pub untried_installs: BTreeSet<Name>,
     /// `cluster.version` of the file.
     pub wanted_version: Option<Version>,
@@ -54,14 +56,17 @@ impl NamedEvidence {
         links.flatten().filter(move |end| *end != leader && cluster.members.contains_key(*end))
     }
 
-    /// Forgets what an action makes outdated, so that a later step can be judged in advance. A member that starts
-    /// may use other certificates from then on, and one with other peer URLs may be reached, or fit its certificate.
+    /// Drops the evidence that an action makes outdated, so that later steps can be judged in advance.
+    ///
+    /// A member that starts may use other certificates from then on, and one with other peer URLs may be reached, or
+    /// fit its certificate.
     pub(crate) fn forget_after(&mut self, action: &Action) {
         if action.op().starts()
             && let Some(id) = self.member(&action.member).map(|member| member.id)
         {
             self.certificates.forget_peer(id);
         }
+
         if let Op::UpdatePeerUrls { .. } = action.op() {
             self.broken_links.retain(|ends| !ends.contains(&action.member));
             if let Some(id) = self.member(&action.member).map(|member| member.id) {

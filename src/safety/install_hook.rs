@@ -1,16 +1,18 @@
-//! What the hook `install` has done to one member is not done to the next.
+//! Keeps the `install` hook from taking down a second member after it may have broken one.
 
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint};
 use crate::cluster::op::Op;
 use crate::safety::{Case, when};
 
-/// A package restarts etcd, so the hook may be what has taken a member down.
+/// Refuses to restart a running member with a new etcd while another has been down since its `install` hook ran.
+/// Installing a package restarts etcd, so the hook may be the cause.
 pub(super) fn none_has_failed(case: &Case<'_>) -> Option<Finding> {
     let (Op::Restart { version, .. } | Op::Reboot { version, .. }) = case.op else { return None };
     let is_untried = |name| case.evidence.untried_installs.contains(name);
     let target = case.target().filter(|target| target.health.may_run())?;
     when(version != target.version || is_untried(case.member))?;
+
     let (name, _) =
         case.other_members().find(|(name, other)| is_untried(*name) && !other.health.may_run())?;
     Finding::refusal(

@@ -6,12 +6,15 @@ use crate::cluster::member::Health;
 use crate::cluster::model::look_elsewhere;
 use crate::safety::{Case, is_down, when};
 
-/// A voter that has never started still counts towards quorum, so during another change a single failure can
-/// lose quorum. etcd itself accepts such a removal.
+/// Blocks changes to running members while another voter has never started.
+///
+/// A voter that has never started still counts towards quorum, so during another change a single failure can lose
+/// quorum. etcd itself accepts such a removal.
 pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &Case<'_>) -> Option<Finding> {
     // Removing a member that is down makes nothing worse, and without a quorum there is none to lose.
     let is_up = case.target().is_some_and(|member| member.health.may_run());
     when(is_up && case.before.has_quorum() && (case.changes_members() || case.interrupts()))?;
+
     let mut others = case.other_voters();
     let (name, _) = others.find(|(_, voter)| voter.health == Health::Unstarted)?;
     Finding::not_yet("E0314", format!("{name} is listed as a voter and has never started"))
@@ -19,10 +22,12 @@ pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &Case<'_>) -> Opti
         .into()
 }
 
-/// A dead voter still counts towards quorum, so it must leave before any member joins.
+/// Blocks adding a member while a voter is unhealthy. A dead voter still counts towards quorum, so it must leave before
+/// any member joins.
 pub(super) fn nothing_joins_beside_a_dead_voter(case: &Case<'_>) -> Option<Finding> {
     when(case.adds())?;
     let (name, voter) = case.other_voters().find(is_down)?;
+
     let message = format!("cannot add {} while voter {name} is {}", case.member, voter.health);
     let finding = Finding::not_yet("E0315", message);
     if voter.health == Health::Unknown {
@@ -34,8 +39,8 @@ pub(super) fn nothing_joins_beside_a_dead_voter(case: &Case<'_>) -> Option<Findi
         .into()
 }
 
-/// etcd up to 3.5 allows one learner. Since 3.6 the limit is `--max-learners`, which defaults to one and
-/// cannot be queried.
+/// Refuses to add a second learner. etcd up to 3.5 allows one learner. Since 3.6 the limit is `--max-learners`, which
+/// defaults to one and cannot be queried.
 pub(super) fn one_learner_at_a_time(case: &Case<'_>) -> Option<Finding> {
     when(case.adds())?;
     let (name, _) = case.cluster.learners().find(|(name, _)| *name != case.member)?;
@@ -47,8 +52,10 @@ pub(super) fn one_learner_at_a_time(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// etcd itself promotes a learner at 90 % of the leader's log, which at 10^9 entries is 10^8 behind. It also
-/// promotes an unreachable learner and, before 3.4.24 and 3.5.7, one that never started (etcd issue 15096).
+/// Delays a promotion until the learner is healthy and in sync.
+///
+/// etcd itself promotes a learner at 90 % of the leader's log, which at 10^9 entries is 10^8 behind. It also promotes
+/// an unreachable learner and, before 3.4.24 and 3.5.7, one that never started (etcd issue 15096).
 pub(super) fn only_members_in_sync_vote(case: &Case<'_>) -> Option<Finding> {
     when(case.promotes())?;
     let health = case.target()?.health;
@@ -58,10 +65,11 @@ pub(super) fn only_members_in_sync_vote(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// An interrupted snapshot transfer would start over. A member that is down sends none, and without
-/// a quorum nobody does.
+/// Delays interrupting a running member while a learner is catching up. An interrupted snapshot transfer would start
+/// over. A member that is down sends none, and without a quorum nobody does.
 pub(super) fn learners_catch_up_undisturbed(case: &Case<'_>) -> Option<Finding> {
     when(case.interrupts() && case.before.has_quorum() && case.target()?.health.may_run())?;
+
     // A learner does not report its progress while it receives a snapshot.
     let (name, _) = case.cluster.learners().find(|(name, learner)| {
         *name != case.member && learner.health != Health::Healthy && learner.health.may_run()

@@ -11,14 +11,15 @@ use crate::safety::Case;
 /// A bug in some etcd versions.
 struct KnownBug {
     trigger: Trigger,
-    /// Each range runs from the first affected version to the first fixed one.
+    /// The affected versions. Each range runs from the first affected version to the first fixed one.
     versions: &'static [Range<Version>],
     what: &'static str,
     source: &'static str,
 }
 
+/// The event that exposes a bug.
 enum Trigger {
-    /// It can strike while the cluster only serves.
+    /// No step is needed: the bug can occur during normal operation.
     Nothing,
     Step(fn(&Case<'_>) -> bool),
     /// A member is upgraded to this minor version of etcd 3, or to a later one.
@@ -35,8 +36,8 @@ const LOSES_WRITES: Range<Version> = v(5, 0)..v(5, 3);
 /// The releases that acknowledge a write before it is on disk if there is only one voter.
 const LOSES_WRITES_ALONE: &[Range<Version>] = &[v(4, 0)..v(4, 21), v(5, 0)..v(5, 5)];
 
-/// From these releases on, a received snapshot survives a crash of the host (etcd issue 22340). A bug that needs such a
-/// crash raises the advised release, but is not worth a warning.
+/// The first releases in which a received snapshot survives a crash of the host (etcd issue 22340). A bug that needs
+/// such a crash raises the advised release, but is not worth a warning.
 const HOST_CRASH_FIXES: [Version; 3] = [v(5, 35), v(6, 15), v(7, 2)];
 
 /// The last release of 3.4. It includes the RBAC fix of 3.4.44 (etcd pull request 21688).
@@ -54,6 +55,8 @@ impl Trigger {
     }
 }
 
+/// The bugs that etcdplan warns of.
+///
 /// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096 and 21694, and 3.4 and 3.5 dropping a
 /// change right after another (14040, 15528). Also omits one that no observation can detect: if a member changes its
 /// peer URL and is removed, and a new member gets the original URL, then 3.6 cannot restart until its next snapshot
@@ -187,7 +190,8 @@ pub(super) fn met_by(case: &Case<'_>) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// The bugs of a version that a cluster with this many voters runs. It is an error if a crash can lose writes.
+/// Reports the known bugs of a running version. The finding is an error if a crash can lose writes with this many
+/// voters.
 pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
     let all_fixed = advised_release(version);
     let finding = listing(version, format!("etcd {version} has known bugs"))?;
@@ -197,13 +201,14 @@ pub(crate) fn of_version(version: Version, voters: usize) -> Option<Finding> {
         ))
         .run(Verb::Plan),
     );
+
     let loses_writes = LOSES_WRITES.contains(&version)
         || (voters == 1 && LOSES_WRITES_ALONE.iter().any(|range| range.contains(&version)));
     let severity = if loses_writes { Severity::Error } else { Severity::Warning };
     Some(Finding { severity, ..finding })
 }
 
-/// The bugs of a version that a plan brings into the cluster.
+/// Warns of the known bugs of a version that a plan introduces.
 pub(crate) fn of_target(version: Version) -> Option<Finding> {
     let message = format!("this plan starts etcd {version}, which has known bugs");
     let (finding, all_fixed) = (listing(version, message)?, advised_release(version));
@@ -213,8 +218,8 @@ pub(crate) fn of_target(version: Version) -> Option<Finding> {
     )
 }
 
-/// The release that a help names instead of `version`: the one from which on its minor version has all known fixes.
-/// The release that fixes one bug often has another.
+/// Returns the release that hints recommend: the first of the same minor version, from `version` on, with all known
+/// fixes. The release that fixes one bug often has another.
 pub(crate) fn advised_release(version: Version) -> Version {
     let fixes = KNOWN_BUGS.iter().flat_map(|bug| bug.versions).map(|range| range.end);
     let fixes = fixes.chain(HOST_CRASH_FIXES).chain([LAST_OF_3_4]);

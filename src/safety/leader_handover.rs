@@ -6,7 +6,8 @@ use crate::cluster::member::Health;
 use crate::cluster::op::Op;
 use crate::safety::Case;
 
-/// Otherwise no write succeeds until a new leader is elected.
+/// Refuses to take the leader down while it could hand over leadership first. Otherwise no write succeeds until a new
+/// leader is elected.
 pub(super) fn leader_moves_first(case: &Case<'_>) -> Option<Finding> {
     let first = case.cluster.move_leader_first(case.action, [])?;
     Finding::refusal("E0321", format!("{} leads the cluster", case.member))
@@ -14,7 +15,7 @@ pub(super) fn leader_moves_first(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// The next leader must be a healthy voter, and the current one must be reachable to hand over.
+/// Delays a leadership transfer unless the next leader is a healthy voter, and the current one is reachable.
 pub(super) fn leadership_can_move(case: &Case<'_>) -> Option<Finding> {
     let Op::MoveLeader { to } = case.op else { return None };
     let reason = if !case.cluster.healthy_voters().any(|voter| voter == to) {
@@ -24,10 +25,13 @@ pub(super) fn leadership_can_move(case: &Case<'_>) -> Option<Finding> {
     } else {
         return None;
     };
+
     let message = format!("leadership cannot move from {} to {to}: {reason}", case.member);
     Some(Finding::not_yet("E0322", message))
 }
 
+/// Blocks a step whose leader has a broken link to a member, or only warns with `--allow-outage`.
+///
 /// A follower gets the log only from the leader, so a leader must reach every member. A run judges a step as if
 /// leadership had already moved, so this also looks at who leads while a member goes down.
 pub(super) fn next_leader_reaches_everyone(case: &Case<'_>) -> Option<Finding> {
@@ -39,12 +43,14 @@ pub(super) fn next_leader_reaches_everyone(case: &Case<'_>) -> Option<Finding> {
         return None;
     };
     let other = case.evidence.cut_off_by(leader, case.cluster).next()?;
+
     let message = format!("{other} would be cut off with {leader} as the leader");
     let evidence = format!("the link between {leader} and {other} is broken");
     if case.limits.allow_outage {
         let finding = Finding::warning("W0329", message).detail(evidence);
         return Some(finding.detail("allowed by `--allow-outage`"));
     }
+
     Finding::not_yet("E0329", message)
         .detail(evidence)
         .help("let both reach each other's peer URL: check firewalls and peer certificates")

@@ -12,7 +12,7 @@ use crate::cluster::op::Op;
 use crate::safety::NamedEvidence;
 
 impl NamedEvidence {
-    /// The `moveLeader` that must come before an action, if one must.
+    /// Returns the `moveLeader` action that must precede `action`, if any. `later` has the plan's remaining actions.
     pub(crate) fn leader_move_before<'a>(
         &self,
         cluster: &ClusterModel,
@@ -32,6 +32,8 @@ impl NamedEvidence {
         Some(Op::MoveLeader { to }.on(leader))
     }
 
+    /// Chooses the voter that should lead during `action`, or returns `None` if leadership does not move.
+    ///
     /// A follower that falls behind gets the leader's database. So a member whose data differs must not lead while any
     /// member is down.
     fn next_leader<'c>(
@@ -43,17 +45,21 @@ impl NamedEvidence {
         if !action.op().takes_down() {
             return None;
         }
+
         let successor = successor_of(&action.member, cluster, going_down);
         if !self.trust.differing.contains(successor.or(cluster.leader.as_ref())?) {
             return successor;
         }
+
         let mut others = cluster.healthy_voters().filter(|name| **name != action.member);
         others.find(|name| self.trust.trusted.contains(*name)).or(successor)
     }
 }
 
-/// If a member leads, chooses the voter that takes over. One that stays up spares a second move. The peers of a `settled`
-/// one are more likely to be connected to it.
+/// Chooses the voter that takes over if `member` leads.
+///
+/// It prefers one that stays up, which avoids a second transfer, and then a `settled` one, whose peers are more likely
+/// to be connected to it.
 fn successor_of<'c>(
     member: &Name,
     cluster: &'c ClusterModel,
@@ -62,6 +68,7 @@ fn successor_of<'c>(
     if !cluster.leads(member) || !cluster.standing().has_quorum() {
         return None;
     }
+
     let is_settled = |name| cluster.members.get(name).is_some_and(|voter| voter.settled);
     let others = cluster.healthy_voters().filter(|voter| *voter != member);
     others.min_by_key(|voter| (going_down.contains(voter), !is_settled(*voter)))

@@ -1,4 +1,4 @@
-//! Enough voters are left, at every moment.
+//! The rules that keep enough healthy voters at every moment.
 
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, GROW_FIRST, Hint};
@@ -7,6 +7,8 @@ use crate::cluster::model::{ClusterModel, Member, look_elsewhere};
 use crate::cluster::op::Op;
 use crate::safety::{Case, Limits, is_down, when};
 
+/// Blocks the actions that need a quorum while the cluster has none.
+///
 /// Without a quorum a membership change is never committed, and its caller waits in vain. A member that is stopped
 /// during an outage may be the one that the others are waiting for.
 pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
@@ -46,12 +48,13 @@ pub(super) fn quorum_is_needed(case: &Case<'_>) -> Option<Finding> {
         | Op::ForceNewCluster { .. }
         | Op::Backup { .. } => false,
     };
+
     when(needs_quorum)?;
     let lost = case.cluster.lost_quorum()?;
     Some(case.evidence.overload.clone().unwrap_or(lost))
 }
 
-/// etcd also refuses to remove the last voter, because no cluster would be left.
+/// Refuses to remove the last voter, as etcd does, because no cluster would be left.
 pub(super) fn last_voter_stays(case: &Case<'_>) -> Option<Finding> {
     when(case.before.voters > 0 && case.after.voters == 0)?;
     Finding::refusal("E0313", format!("{} is the last voter", case.member))
@@ -59,7 +62,7 @@ pub(super) fn last_voter_stays(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// The remaining voters must form a quorum, and only those known to be healthy count.
+/// Blocks an action that would lose the quorum. Only the voters that are known to be healthy count.
 ///
 /// etcd checks the same for connected voters (`mayRemoveMember`), but 3.5 counts a frozen voter as connected
 /// for 20 s.
@@ -69,15 +72,18 @@ pub(super) fn quorum_stays(case: &Case<'_>) -> Option<Finding> {
     Some(refuse(case, "E0310", format!("{} would lose quorum", case.action.doing())))
 }
 
-/// With one or two voters, every restart, stop and move is an outage, which the operator must allow.
+/// Blocks an action that causes an outage, or only warns if the operator has allowed it. With one or two voters, every
+/// restart, stop and move is an outage.
 pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
     when(is_outage(case))?;
+
     let is_restart = matches!(case.op, Op::Restart { .. });
     if case.limits.allow_outage || (is_restart && case.evidence.allows_restart_outage) {
         let by = if case.limits.allow_outage { "--allow-outage" } else { "policy.allowOutage" };
         let message = format!("the cluster accepts no writes while {} is down", case.member);
         return Some(Finding::warning("W0302", message).detail(format!("allowed by `{by}`")));
     }
+
     let message = format!("{} stops all writes", case.action.doing());
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let finding = if down.is_empty() {
@@ -96,10 +102,12 @@ pub(super) fn outage_is_allowed(case: &Case<'_>) -> Option<Finding> {
             ))
             .help(format!("bring back {}", down.join(", ")))
     };
+
     Some(finding.help(Hint::new("accept the outage").run(Flag::AllowOutage)))
 }
 
-/// Below the floor, a step that makes nothing worse is allowed, because it may bring the cluster back above the floor.
+/// Blocks a step that lowers the fault tolerance below `policy.minCanLose`. Below the floor, a step that makes nothing
+/// worse is allowed, because it may bring the cluster back above the floor.
 pub(super) fn enough_can_be_lost(case: &Case<'_>) -> Option<Finding> {
     let floor = case.limits.min_can_lose?;
     let lowers = case.lowest.can_lose() < case.before.can_lose();
@@ -108,7 +116,7 @@ pub(super) fn enough_can_be_lost(case: &Case<'_>) -> Option<Finding> {
     Some(refuse(case, "E0312", message).help("add members first, or lower `policy.minCanLose`"))
 }
 
-/// `policy.minCanLose` must hold when a plan is done. Until then no step may make things worse.
+/// Refuses a plan that ends below `policy.minCanLose`, and warns if it only begins below it.
 pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> Option<Finding> {
     let (floor, now) = (limits.min_can_lose?, now.standing());
     if end.standing().can_lose() >= floor {
@@ -116,6 +124,7 @@ pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> 
         let message = format!("`policy.minCanLose: {floor}` is not met yet");
         return Some(Finding::warning("W0303", message).detail(format!("now: {now}")));
     }
+
     let down: Vec<&str> = end.voters().filter(is_down).map(|(name, _)| &**name).collect();
     let help =
         if down.is_empty() { "add voters" } else { &format!("bring back {}", down.join(", ")) };
@@ -125,8 +134,10 @@ pub fn missed_floor(now: &ClusterModel, end: &ClusterModel, limits: &Limits) -> 
         .into()
 }
 
-/// With one or two voters, stopping any of them always loses quorum. A defragmentation ends by itself and
-/// needs no new process, so it may suspend the quorum of any cluster.
+/// Whether the action suspends the quorum in a way that `--allow-outage` can permit.
+///
+/// With one or two voters, stopping any of them always loses quorum. A defragmentation ends by itself and needs no new
+/// process, so it may suspend the quorum of any cluster.
 fn is_outage(case: &Case<'_>) -> bool {
     let loses = case.before.has_quorum() && !case.lowest.has_quorum();
     case.interrupts()
@@ -134,7 +145,8 @@ fn is_outage(case: &Case<'_>) -> bool {
         && (case.before.voters <= 2 || matches!(case.op, Op::Defragment { .. }))
 }
 
-/// The refusal is temporary if a voter is down, since the voter may come back. Otherwise it is permanent.
+/// Builds a refusal that shows the voter counts and the unhealthy voters. The refusal is temporary if a voter is down,
+/// since the voter may come back. Otherwise it is permanent.
 fn refuse(case: &Case<'_>, code: &'static str, message: String) -> Finding {
     let down: Vec<&str> = case.other_voters().filter(is_down).map(|(name, _)| &**name).collect();
     let (down, all_are_up) = (down.join(", "), down.is_empty());
@@ -145,10 +157,12 @@ fn refuse(case: &Case<'_>, code: &'static str, message: String) -> Finding {
     if all_are_up {
         return finding;
     }
+
     let finding = finding.detail(format!("not healthy: {down}"));
     if case.other_voters().any(|(_, voter)| voter.health == Health::Unknown) {
         return look_elsewhere(finding);
     }
+
     let finding = finding.help(format!("bring back {down}"));
     if case.op == Op::Remove {
         return finding.help(format!("remove {down} instead: take it out of the file"));

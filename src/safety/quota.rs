@@ -7,21 +7,21 @@ use crate::base::help::{Flag, Hint, Verb};
 use crate::evidence::databases::{DEFAULT_QUOTA, NEARLY_FULL, QUOTA};
 use crate::safety::{Case, when};
 
-/// etcd measures its file only at a commit, so the writes of one batch can take a database this far beyond its quota.
+/// How far the writes of one batch can take a database beyond its quota. etcd measures its file only at a commit.
 const OVERSHOOT: Size = Size(64 << 20);
 
-/// The quota of a member's next start, and what it is compared with.
+/// The quota of a member's next start, with the current quota and the database size that it is compared with.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NextQuota {
     pub quota: Size,
-    /// What the member has now, or else the least that any other has.
+    /// The member's current quota or, if that is unknown, the lowest of the other members.
     pub present: Option<Size>,
-    /// The database that the member opens or receives.
+    /// The size of the database that the member opens or receives, if known.
     pub size: Option<Size>,
     pub situation: Situation,
 }
 
-/// What is at stake if a start is refused.
+/// The circumstances of a start, which decide whether too small a quota is a refusal or a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Situation {
     /// The cluster serves, and the member keeps its host.
@@ -38,16 +38,19 @@ pub(crate) enum Situation {
     Urgent,
 }
 
-/// Also judges the steps that lead to a start, so that no member goes down for a start that is then refused.
+/// Checks that the database fits the quota of the member's next start. Also judges the steps that lead to a start, so
+/// that no member goes down for a start that is then refused.
 pub(super) fn database_fits(case: &Case<'_>) -> Option<Finding> {
     when(case.op.starts() || case.op.takes_down() || case.adds())?;
     case.evidence.next_quotas.get(case.member)?.finding(case.member)
 }
 
 impl NextQuota {
+    /// Returns the refusal or warning for starting `member` with this quota, if any.
     pub(crate) fn finding(self, member: &str) -> Option<Finding> {
         let Self { quota, present, size, situation } = self;
         let Some(severity) = self.severity() else { return self.nearly_full(member) };
+
         let of_backup = matches!(situation, Situation::RollBack | Situation::Restore);
         let data = if of_backup { "backup" } else { "database" };
         let evidence = match size {
@@ -61,8 +64,10 @@ impl NextQuota {
                 "the size of the {data} is not known; if it is larger, the NOSPACE alarm blocks all writes"
             ),
         };
+
         let enough = present.filter(|present| Some(*present) > size);
         let enough = enough.map(|it| it.0).or(size.map(|size| size.0.saturating_mul(4)));
+
         let message = format!("{member} would have a quota of {quota} for its database");
         let mut finding = Finding::refusal(code::QUOTA_TOO_SMALL, message)
             .details((quota == DEFAULT_QUOTA).then_some(
@@ -79,10 +84,11 @@ impl NextQuota {
                 Hint::when("to shrink the database first").run(Verb::Apply.with([Flag::FreeSpace])),
             );
         }
+
         Some(Finding { severity, ..finding })
     }
 
-    /// A cut that the database fits today, but not for long.
+    /// Warns if a lowered quota leaves the database nearly full.
     fn nearly_full(self, member: &str) -> Option<Finding> {
         let Self { quota, present, size, .. } = self;
         let (present, size) = present.filter(|present| quota < *present).zip(size)?;
@@ -98,17 +104,20 @@ impl NextQuota {
         })
     }
 
-    /// A full cluster can still restart, replace and recover its members with the quota that they have.
+    /// Decides whether a start with this quota is refused, warned about, or fine (`None`). A full cluster can still
+    /// restart, replace and recover its members with the quota that they have.
     fn severity(self) -> Option<Severity> {
         let is_lower = self.present.map(|present| self.quota < present);
         let Some(size) = self.size else {
             let may_be_lower = self.situation == Situation::Outage && self.quota != DEFAULT_QUOTA;
             return is_lower.unwrap_or(may_be_lower).then_some(Severity::Warning);
         };
+
         if size < self.quota {
             let is_odd = self.situation == Situation::Join && is_lower == Some(true);
             return is_odd.then_some(Severity::Warning);
         }
+
         let is_refused = match self.situation {
             Situation::Restart | Situation::Join => is_lower.unwrap_or(size > self.quota),
             // Without an alarm, a database that is much larger than this quota, or than the default, has had another one.

@@ -1,4 +1,4 @@
-//! Whose data counts while members hold different data.
+//! Which members are trusted while members hold different data.
 
 use std::collections::BTreeSet;
 
@@ -8,9 +8,9 @@ use crate::cluster::member::Name;
 /// Which members' data is trusted. By default, no difference is known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Trust {
-    /// Empty if nobody has decided whose data is right.
+    /// The members whose data is taken to be correct. Empty if nobody has decided whose data is right.
     pub trusted: BTreeSet<Name>,
     pub differing: BTreeSet<Name>,
-    /// What the operator is told about the difference.
+    /// The refusal for steps that are unsafe while the data differs.
     pub refusal: Option<Finding>,
 }

@@ -5,7 +5,8 @@ use crate::evidence::features::crosses;
 use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 use crate::safety::{Case, NamedEvidence, when};
 
-/// A member lists such keys only while it serves that API. They stay in its data after the API is switched off.
+/// Refuses an upgrade to 3.6 while the cluster has v2 keys. A member lists such keys only while it serves the v2 API,
+/// but they stay in its data after the API is switched off.
 pub(super) fn none_block_the_upgrade(case: &Case<'_>) -> Option<Finding> {
     let NamedEvidence { live, features, disk_with_v2_keys, wanted_version, .. } = case.evidence;
     let evidence = match disk_with_v2_keys {
@@ -15,8 +16,10 @@ pub(super) fn none_block_the_upgrade(case: &Case<'_>) -> Option<Finding> {
         }
         None => return None,
     };
+
     let from = live.members.iter().filter_map(|member| member.version).min()?;
     when(crosses(from, case.op.started_version(*wanted_version)?, WITHOUT_V2))?;
+
     Finding::refusal(
         "E0370",
         "the cluster has v2 API keys, which prevent etcd 3.6 from starting",

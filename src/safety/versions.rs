@@ -7,14 +7,17 @@ use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::safety::{Case, is_down, when};
 
-/// Members may be at most one minor version apart, and none may be older than the cluster version: such a
-/// process exits with `incompatible with current running cluster`.
+/// Refuses to add or promote a member while the members' versions are incompatible.
+///
+/// Members may be at most one minor version apart, and none may be older than the cluster version: such a process exits
+/// with `incompatible with current running cluster`.
 pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
     when(case.adds() || case.promotes())?;
     let versions = || case.cluster.members.values().filter_map(|member| member.version);
     let (oldest, newest) = (versions().min()?, versions().max()?);
     let cluster = case.cluster.version.unwrap_or(oldest);
     when(!oldest.is_beside(newest) || oldest.is_minor_before(cluster))?;
+
     let newest = newest.max(cluster);
     let message =
         format!("a member with etcd {oldest} is not compatible with a cluster that runs {newest}");
@@ -23,16 +26,20 @@ pub(super) fn versions_fit_together(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// The cluster version rises once the last member is upgraded. From then on, the old etcd exits with `invalid
-/// downgrade`. Before that, no member may skip ahead. This also covers members whose version is unknown.
+/// Refuses a restart with a version that is incompatible with the cluster version.
+///
+/// The cluster version rises once the last member is upgraded. From then on, the old etcd exits with
+/// `invalid downgrade`. Before that, no member may skip ahead. This also covers members whose version is unknown.
 pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
     let (Op::Restart { version: Some(to), .. } | Op::Reboot { version: Some(to), .. }) = case.op
     else {
         return None;
     };
+
     // A new cluster reports 3.0 for a few seconds.
     let cluster = case.cluster.version.filter(|cluster| *cluster > Version::new(3, 0, 0))?;
     when(to.is_minor_before(cluster) || !cluster.is_beside(to))?;
+
     let Version { major, minor, .. } = cluster;
     let message = format!(
         "{} cannot start with etcd {to}: the cluster version is {major}.{minor}",
@@ -44,7 +51,8 @@ pub(super) fn restart_fits_the_cluster(case: &Case<'_>) -> Option<Finding> {
         .into()
 }
 
-/// etcd accepts a downgrade while a member is down, and then does not lower the version until that member is back.
+/// Delays enabling a downgrade until every member is healthy. etcd accepts a downgrade while a member is down, and then
+/// does not lower the version until that member is back.
 pub(super) fn all_take_part_in_a_downgrade(case: &Case<'_>) -> Option<Finding> {
     when(matches!(case.op, Op::EnableDowngrade { .. }))?;
     let down = case
@@ -59,7 +67,7 @@ pub(super) fn all_take_part_in_a_downgrade(case: &Case<'_>) -> Option<Finding> {
         .then(|| finding.help("first bring back or remove each unhealthy member, with `cluster.version` set to the running version"))
 }
 
-/// etcd 3.5 has no `--max-learners`, and allows one.
+/// Refuses a downgrade to 3.5 with several learners. etcd 3.5 has no `--max-learners`, and allows only one.
 pub(super) fn learners_fit_the_older_etcd(case: &Case<'_>) -> Option<Finding> {
     let Op::EnableDowngrade { to } = case.op else { return None };
     let learners = case.cluster.learners().count();
@@ -80,7 +88,7 @@ pub(crate) fn goes_back(cluster: Version, live: Version, wanted: Version) -> boo
     (cluster.major, cluster.minor) == (wanted.major, wanted.minor) && live.is_beside(wanted)
 }
 
-/// What keeps a member from being restarted with another version.
+/// Refuses a change of version that a restart cannot make: to an earlier minor version, or past the next one.
 pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Option<Finding> {
     if wanted.is_minor_before(live) {
         let message = format!("{name} runs etcd {live}: a restart cannot downgrade it to {wanted}");
@@ -98,6 +106,7 @@ pub fn unreachable_version(name: &Name, live: Version, wanted: Version) -> Optio
         };
         return Some(finding.help(format!("set `cluster.version` back to {live}")));
     }
+
     when(!live.is_beside(wanted))?;
     let (major, next) = (live.major, live.minor + 1);
     let message = format!("{name} runs etcd {live}, and cannot go to {wanted} in one step");
