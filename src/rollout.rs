@@ -1,4 +1,4 @@
-//! A rollout: the reviewed changes of several clusters, one cluster after the other.
+//! A rollout applies the reviewed changes of several clusters, one cluster at a time.
 //!
 //! ```text
 //! git ──────> the requests that have touched each file ─┐

@@ -1,4 +1,4 @@
-//! What a run does with each cluster.
+//! Decides what a rollout does with each cluster: skip it, apply its change, wait, or stop.
 
 use std::collections::BTreeSet;
 
@@ -6,59 +6,60 @@ use crate::cluster::member::MemberId;
 use crate::evidence::last_change::LastChange;
 use crate::rollout::footprint::Footprint;
 
-/// All that a run knows of one cluster.
+/// One cluster of a rollout, with its live state and the reviews of its file.
 #[derive(Clone, Debug, Default)]
 pub struct Target {
-    /// `None`: there is no plan, as for a cluster that cannot be reached.
+    /// The cluster's live state and plan. `None` if there is no plan, as for a cluster that cannot be reached.
     pub seen: Option<Seen>,
-    /// One for each request or direct push that has touched its file, the newest first.
+    /// One review for each pull request or direct push that changed the cluster's file, newest first.
     pub reviews: Vec<Review>,
-    /// Whether the push that has started this run has touched its file.
+    /// Whether the push that started this run changed the cluster's file.
     pub is_in_push: bool,
-    /// Whether a commit after this run's has touched its file.
+    /// Whether a commit newer than this run's has changed the cluster's file.
     pub is_outdated: bool,
-    /// Whether this job has applied it, and that apply has failed.
+    /// Whether this job's apply of the cluster failed.
     pub has_failed: bool,
 }
 
-/// The live cluster, beside its file.
+/// The state of a live cluster, and how it differs from its file.
 #[derive(Clone, Debug)]
 pub struct Seen {
-    /// What its plan does.
+    /// Whether the cluster's plan is empty, has changes, or is refused.
     pub need: Need,
-    /// The footprint of that plan.
+    /// The footprint of the cluster's current plan.
     pub footprint: Footprint,
-    /// A digest of its member list.
+    /// A digest of the cluster's member list.
     pub members: String,
-    /// Whether it has a quorum, no alarm, and no members that are known to hold different data.
+    /// Whether the cluster has a quorum, no alarm, and no members that are known to hold different data.
     pub is_sound: bool,
     /// The members that do not serve.
     pub down: BTreeSet<MemberId>,
-    /// Whether it shows an apply that has not finished.
+    /// Whether the cluster records an apply that has not finished.
     pub is_unfinished: bool,
-    /// Its record of the last change.
+    /// The cluster's record of its last change.
     pub last_change: Option<LastChange>,
 }
 
 /// What a cluster needs to match its file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// It matches.
+    /// The cluster already matches its file.
     Nothing,
-    /// The change with the first of these ids. It is the rest of the interrupted changes that have the others.
+    /// The cluster needs a change. The first id is that of its plan, and the others are those of the interrupted
+    /// changes that the plan continues.
     Change(Vec<String>),
-    /// Its plan is refused.
+    /// The cluster's plan is refused.
     Refused,
 }
 
-/// What a pull request's comment has of a cluster.
+/// What one pull request's comment records about one cluster: the reviewed plan, and the state of its rollout.
 #[derive(Clone, Debug, Default)]
 pub struct Review {
-    /// `None`: it is a direct push, or a pull request that is older than the pipeline.
+    /// The pull request's number. `None` for a direct push, or a pull request that is older than the pipeline.
     pub request: Option<u64>,
-    /// How many commits are newer than its merge.
+    /// How many commits are newer than the pull request's merge.
     pub age: usize,
-    /// `None`: there is no comment, or it does not show a whole plan for this cluster.
+    /// The plan that reviewers saw. `None` if there is no comment, or it does not show a whole plan for this cluster.
     pub shown: Option<Shown>,
     /// Whether a run has seen the cluster match its file and be healthy.
     pub is_done: bool,
@@ -66,7 +67,7 @@ pub struct Review {
     pub is_used_up: bool,
     /// If the pull request's rollout has stopped: how many commits are known to be newer than the stop.
     pub stop_age: Option<usize>,
-    /// Whether a person has started or repeated this run to resume that rollout.
+    /// Whether a person has started or repeated this run to resume the pull request's stopped rollout.
     pub is_resumed: bool,
     /// The file of an earlier cluster in which the change was reverted, unless a person has released it with this run.
     pub held_by_revert_in: Option<String>,
@@ -77,62 +78,63 @@ pub struct Review {
 /// A plan that reviewers have seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
-    /// Its change id.
+    /// The plan's change id.
     pub id: String,
-    /// False only if it is known to have said "No changes."
+    /// Whether the plan had changes. False only if it is known to have said "No changes."
     pub is_change: bool,
-    /// Absent if the comment had no room for it, or is from an earlier release.
+    /// The plan's footprint. `None` if the comment had no room for it, or is from an earlier release.
     pub footprint: Option<Footprint>,
-    /// The [`LastChange::stamp`] of the cluster then, if that is known.
+    /// The cluster's [`LastChange::stamp`] when the plan was made, if known.
     pub stamp: Option<String>,
-    /// The [`Seen::members`] then, if that is known.
+    /// The digest of the cluster's member list when the plan was made, if known.
     pub members: Option<String>,
 }
 
 /// What a run does with a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It has no change to get, and holds nothing back. A difference is drift.
+    /// The cluster is skipped: no change is due, and it does not block later clusters. Any difference from its file is
+    /// drift.
     Pass,
-    /// It matches its file and is healthy, which closes its reviews.
+    /// The cluster matches its file and is healthy, which closes its reviews.
     Done,
-    /// It gets its reviewed change.
+    /// The reviewed change is applied to the cluster.
     Apply,
-    /// The run fails here.
+    /// The run fails at this cluster.
     Stop(Cause),
-    /// An earlier cluster comes first.
+    /// The cluster waits until an earlier cluster is done.
     Wait,
 }
 
 /// Why a run stops at a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// It has no plan.
+    /// No plan could be made for the cluster.
     Unseen,
-    /// Its plan is refused.
+    /// The cluster's plan is refused.
     Refused,
-    /// No comment shows a plan for its file.
+    /// No comment shows a plan for the cluster's file.
     Unreviewed,
-    /// Its plan is not the reviewed one.
+    /// The reviewed plan does not cover the cluster's current plan.
     Changed,
     /// This job's apply has failed.
     Failed,
     /// The apply of another run has failed, and nobody has asked for another attempt.
     FailedBefore,
-    /// The rollout of its change has stopped, and nobody has resumed it.
+    /// The rollout of the change has stopped, and nobody has resumed it.
     Stopped,
-    /// Its change was reverted in an earlier cluster, and nobody has resumed the rollout.
+    /// The change was reverted in an earlier cluster, and nobody has resumed the rollout.
     Reverted,
-    /// It got its change, and lost it again before a run saw it healthy.
+    /// The cluster got its change, and lost it again before a run saw it healthy.
     Undone,
-    /// It has not been healthy since its change.
+    /// The cluster has not been healthy since its change.
     Unwell,
-    /// A newer commit has touched it, or a cluster before it.
+    /// A newer commit has changed the file of this cluster, or of an earlier one.
     Outdated,
 }
 
-/// The verdicts for the clusters of a job, in their order. After an apply, the job decides again. `later` has the
-/// clusters of the jobs after it, which it cannot see.
+/// Returns a verdict for each cluster of a job, in order. The job calls this again after each apply. `later` has the
+/// clusters of later jobs, whose live state this job cannot see.
 pub fn decide(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
     let (mut is_held, mut is_outdated) = (false, false);
     let mut verdicts = Vec::new();
@@ -149,7 +151,8 @@ pub fn decide(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
     verdicts
 }
 
-/// The verdict that each cluster gets in its turn, if main has no newer commit.
+/// Returns the verdict that each cluster would get if no earlier cluster blocked it, and the main branch had no newer
+/// commit.
 pub fn own_verdicts(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
     let mut awaited: BTreeSet<_> = later.iter().flat_map(Target::awaited_requests).collect();
     let mut verdicts = Vec::new();
@@ -158,6 +161,7 @@ pub fn own_verdicts(targets: &[Target], later: &[Target]) -> Vec<Verdict> {
         verdicts.push(target.verdict(requests.any(|request| awaited.contains(&request))));
         awaited.extend(target.awaited_requests());
     }
+
     verdicts.reverse();
     verdicts
 }
@@ -170,7 +174,8 @@ impl Verdict {
 }
 
 impl Target {
-    /// It `is_canary` if a later cluster waits for a pull request that has also touched this one.
+    /// Returns this cluster's own verdict. `is_canary` is true if a later cluster waits for a pull request that also
+    /// changed this one.
     pub(crate) fn verdict(&self, is_canary: bool) -> Verdict {
         let is_unproven = is_canary || self.open_reviews().any(Review::is_change);
         let is_due = is_unproven || self.is_in_push;
@@ -178,12 +183,14 @@ impl Target {
         let Some(newest) = self.open_reviews().next().filter(|_| is_due || has_comment) else {
             return Verdict::Pass;
         };
+
         let stop_if = |stops, cause| if stops { Verdict::Stop(cause) } else { Verdict::Pass };
         let seen = match &self.seen {
             _ if self.has_failed => return Verdict::Stop(Cause::Failed),
             Some(seen) => seen,
             None => return stop_if(is_due, Cause::Unseen),
         };
+
         let is_healthy = seen.is_sound && self.lost_members().is_empty();
         let is_wanted =
             self.waits() || ((self.is_in_push || is_canary) && !self.has_used_up(newest));
@@ -198,7 +205,7 @@ impl Target {
         }
     }
 
-    /// Why it may not get the change that it needs.
+    /// Returns why the cluster's plan must not be applied, or `None` if it may be.
     fn objection(&self, newest: &Review, seen: &Seen) -> Option<Cause> {
         let may_retry = self.is_in_push || newest.is_resumed;
         match &newest.shown {
@@ -211,7 +218,10 @@ impl Target {
         }
     }
 
-    /// A review whose change waits for a person. A pull request that was merged after the stop has shown that change again.
+    /// Returns a pending review whose rollout has stopped and must be resumed by a person.
+    ///
+    /// A stop no longer counts once a pull request for this cluster is merged after it, because that one has shown the
+    /// change again.
     pub(crate) fn stopped_review(&self) -> Option<&Review> {
         let newest = self.reviews.first()?;
         self.pending_reviews().find(|review| {
@@ -224,8 +234,8 @@ impl Target {
         self.pending_reviews().filter(|review| review.held_by_revert_in.is_some())
     }
 
-    /// Whether a reviewed change has yet to be made. A later commit does not hide that, as its own plan may have
-    /// been made without that change.
+    /// Whether a reviewed change has yet to be applied. Older reviews count too, because the plan of a later commit may
+    /// have been made without their change.
     pub fn waits(&self) -> bool {
         self.pending_reviews().any(Review::is_change)
     }
@@ -254,18 +264,20 @@ impl Target {
         if !self.open_reviews().any(has_led_to_change) {
             return BTreeSet::new();
         }
+
         let recorded = seen.last_change.as_ref().map(|last| &last.down_before);
         let before =
             recorded.or_else(|| self.open_reviews().find_map(|it| it.down_before.as_ref()));
         before.map(|before| &seen.down - before).unwrap_or_default()
     }
 
-    /// Whether it matches its file and is healthy, so that no review could make a run stop there.
+    /// Whether the cluster matches its file and is healthy, so that no review could make a run stop there.
     pub(crate) fn is_settled(&self) -> bool {
         let is_calm = |seen: &Seen| seen.need == Need::Nothing && seen.is_sound;
         self.seen.as_ref().is_some_and(|seen| is_calm(seen) && seen.down.is_empty())
     }
 
+    /// Returns the reviews that are newer than the most recent one that is done, newest first.
     pub(crate) fn open_reviews(&self) -> impl Iterator<Item = &Review> {
         self.reviews.iter().take_while(|review| !review.is_done)
     }
@@ -279,7 +291,7 @@ impl Target {
 }
 
 impl Seen {
-    /// Whether an apply has finished since the review, of the reviewed topology or of today's.
+    /// Whether an apply of the reviewed or the current topology has finished since the review.
     fn has_used_up(&self, review: &Review) -> bool {
         let Some((shown, last)) = review.shown.as_ref().zip(self.last_change.as_ref()) else {
             return false;
@@ -294,6 +306,7 @@ impl Seen {
         self.last_change.iter().any(|last| last.topology.starts_with(&footprint.topology))
     }
 
+    /// Whether the cluster has an unfinished apply that may have begun after `shown` was planned.
     fn has_begun(&self, shown: &Shown) -> bool {
         self.is_unfinished && shown.stamp != Some(LastChange::stamp(self.last_change.as_ref()))
     }
@@ -317,8 +330,8 @@ impl Shown {
         }
     }
 
-    /// Whether a new plan does more than this one, and the cluster may be the cause. No diff of a file shows that to a
-    /// reviewer.
+    /// Whether the current plan does more than this reviewed one, possibly because the cluster has changed. A reviewer
+    /// could not see that in the diff of the file.
     pub fn is_exceeded_by(&self, seen: &Seen) -> bool {
         let is_same_cluster = self.members.as_ref() == Some(&seen.members)
             && self.stamp.iter().all(|it| *it == LastChange::stamp(seen.last_change.as_ref()));
@@ -326,6 +339,7 @@ impl Shown {
             then.topology != seen.footprint.topology
                 && (is_same_cluster || then.covers_effects_of(&seen.footprint))
         };
+
         seen.need != Need::Refused && !self.covers(seen) && !self.footprint.iter().any(is_explained)
     }
 }

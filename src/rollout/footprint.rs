@@ -1,4 +1,4 @@
-//! What a change id covers, short enough for a comment.
+//! A compact form of everything that a change id covers, for storing in a pull request's comment.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,17 +9,18 @@ use crate::base::text::sha256;
 use crate::cluster::observation::Observation;
 use crate::evidence::reviewed_scope::{CHANGE_ID_LENGTH, Scope};
 
-/// The topology's digest is as long as an id. So an author cannot choose the effects, and short digests do for them.
+/// The length of an effect's digest. It can be short, because the topology's digest is as long as a change id, so an
+/// author cannot choose the effects.
 const EFFECT_LENGTH: usize = 6;
 
-/// The [`Scope`] of a plan, in digests.
+/// The [`Scope`] of a plan, shortened to digests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Footprint {
     /// The digest of the topology.
     pub topology: String,
     /// How many voters can be lost at the worst moment.
     pub can_lose: i64,
-    /// What is done, in which cluster, and to which old values.
+    /// A digest of each effect of the plan and each old value that it replaces, combined with the cluster id.
     pub effects: BTreeSet<String>,
 }
 
@@ -29,7 +30,7 @@ impl Footprint {
         self.topology == rest.topology && self.covers_effects_of(rest)
     }
 
-    /// The same, whatever their topologies.
+    /// Like `covers`, but ignores whether the topologies are the same.
     pub(crate) fn covers_effects_of(&self, other: &Self) -> bool {
         self.effects.is_superset(&other.effects) && self.can_lose <= other.can_lose
     }
@@ -63,7 +64,7 @@ impl fmt::Display for Footprint {
     }
 }
 
-/// A word that differs whenever somebody has changed a member, or one has gone down.
+/// Returns a short digest of the member list, which changes when a member is modified or goes down.
 pub(crate) fn members_digest(live: &Observation) -> String {
     let members = live.members.iter().map(|it| {
         json!((it.id, &it.name, it.role, &it.peer_urls, &it.client_urls, it.version, it.quota))

@@ -1,4 +1,4 @@
-//! The comment of a request, which is the only record of what was reviewed.
+//! Reads and writes the comment on a pull request, which is the only record of what was reviewed.
 //!
 //! ```text
 //! <!-- etcdplan:review name=DIGEST commit=COMMIT -->   the last commit of the request, when it was planned
@@ -34,14 +34,14 @@ const RESULT: &str = "<!-- etcdplan:result ";
 /// How long a comment may be with its footprints, in bytes. GitHub takes 65,536 characters, and a result needs the rest.
 const LIMIT: usize = 61_000;
 
-/// A comment of any release.
+/// The parsed comment on a pull request, as written by this or an earlier release.
 #[derive(Clone, Debug, Default)]
 pub struct Comment {
-    /// The digest of the input `name`.
+    /// The digest of the workflow's `name` input.
     pub name: String,
-    /// Absent if no run may accept its ids.
+    /// The pull request's last commit when it was planned. `None` if no run may accept the comment's change ids.
     pub commit: Option<String>,
-    /// When its plans were written, on a forge where more than an edit changes the time of a comment.
+    /// When the plans were written. Set only on GitLab, where a comment's time also changes without an edit.
     pub written: Option<String>,
     markers: Vec<String>,
     plans: String,
@@ -49,18 +49,19 @@ pub struct Comment {
 }
 
 impl Comment {
-    /// A comment with the Markdown of `plan`.
+    /// Builds a comment from the Markdown that `plan` prints.
     pub(crate) fn new(name: &str, commit: Option<&str>, markdown: &str) -> Self {
         let comment = Self::parse(&format!("{REVIEW}-->\n{markdown}")).unwrap_or_default();
         Self { name: name.to_owned(), commit: commit.map(str::to_owned), ..comment }
     }
 
-    /// `None`: it is another kind of comment.
+    /// Parses a comment. Returns `None` if the text does not begin with etcdplan's review marker.
     pub fn parse(text: &str) -> Option<Self> {
         let mut lines = text.lines().peekable();
         let first = lines.next().filter(|line| line.starts_with(REVIEW))?;
         let [name, commit] = ["name", "commit"].map(|key| word(first, key).map(str::to_owned));
         let mut comment = Self { name: name.unwrap_or_default(), commit, ..Self::default() };
+
         // Only the markers at the beginning count, because the text below them quotes the users' files.
         while let Some(line) =
             lines.next_if(|it| it.starts_with("<!-- ") && !it.starts_with(RESULT))
@@ -70,6 +71,7 @@ impl Comment {
                 None => comment.markers.push(line.to_owned()),
             }
         }
+
         while let Some(line) = lines.next() {
             if line.starts_with(RESULT) {
                 let quoted = std::iter::from_fn(|| lines.next_if(|line| line.starts_with('>')));
@@ -79,6 +81,7 @@ impl Comment {
                 comment.plans.extend([line, "\n"]);
             }
         }
+
         Some(comment)
     }
 
@@ -89,7 +92,7 @@ impl Comment {
             .filter_map(|(position, line)| Some((position, decoded(word(line, "file")?))))
     }
 
-    /// What it has of the cluster at this position.
+    /// Returns the reviewed plan and the recorded results of the cluster at this position, counted from 1.
     pub fn review(&self, position: usize) -> Review {
         let with_health = self.results.iter().filter(|it| word(&it.marker, "down").is_some());
         Review {
@@ -106,27 +109,29 @@ impl Comment {
         }
     }
 
-    /// The plan that a run may apply.
+    /// Returns the reviewed plan of the cluster at this position, if a run may apply it.
     pub(crate) fn shown(&self, position: usize) -> Option<Shown> {
         self.commit.as_ref().and(self.id(position)).and(self.last_shown(position))
     }
 
-    /// The last plan that it has shown, even if a later one has failed.
+    /// Returns the last plan that the comment showed for this position, even if planning has failed since.
     pub(crate) fn last_shown(&self, position: usize) -> Option<Shown> {
         let marker = self.shown_marker();
         let is_change =
             marker.is_none_or(|marker| list::<usize>(marker, "changes").contains(&position));
+
         let details =
             marker.and_then(|marker| word(marker, &position.to_string())?.split_once(','));
         let stamp = details.map(|(stamp, _)| stamp.to_owned()).filter(|stamp| !stamp.is_empty());
         let footprint = details.and_then(|(_, footprint)| Footprint::parse(footprint));
+
         let id =
             self.id(position).or(footprint.as_ref().map(|it| it.topology.as_str()))?.to_owned();
         let members = marker.and_then(|it| word(it, &format!("m{position}"))).map(str::to_owned);
         Some(Shown { id, is_change, footprint, stamp, members })
     }
 
-    /// Whether it has told its reviewers that the merge resumes the rollout of this pull request.
+    /// Whether the comment told its reviewers that the merge resumes the rollout of the pull request `request`.
     pub(crate) fn resumes(&self, request: u64) -> bool {
         self.commit.is_some()
             && self.shown_marker().is_some_and(|it| list::<u64>(it, "resumes").contains(&request))
@@ -139,11 +144,13 @@ impl Comment {
         self.clusters().count()
     }
 
-    /// Adds what the ids cover, as far as there is room.
+    /// Adds the `shown` marker: the clusters that have changes, the rollouts that the merge resumes, and as many
+    /// footprints as fit.
     pub(crate) fn set_shown(&mut self, all: &[(usize, Shown)], resumes: &BTreeSet<u64>) {
         let changes = all.iter().filter(|(_, shown)| shown.is_change).map(|(position, _)| position);
         let mut marker = format!("{SHOWN}changes={} ", joined(changes));
         marker.extend((!resumes.is_empty()).then(|| format!("resumes={} ", joined(resumes))));
+
         let room = LIMIT.saturating_sub(self.to_string().len());
         for (position, Shown { footprint, stamp, members, .. }) in all {
             let [stamp, members] = [stamp, members].map(|it| it.as_deref().unwrap_or_default());
@@ -152,6 +159,7 @@ impl Comment {
                 .map(|it| format!("{position}={stamp},{it} m{position}={members} "));
             marker.extend(details.filter(|details| marker.len() + details.len() <= room));
         }
+
         self.markers.push(marker + "-->");
     }
 
@@ -186,6 +194,7 @@ impl fmt::Display for Comment {
         writeln!(f, "{REVIEW}name={} {}-->", self.name, commit.unwrap_or_default())?;
         self.written.iter().try_for_each(|time| writeln!(f, "{WRITTEN}{time} -->"))?;
         self.markers.iter().try_for_each(|marker| writeln!(f, "{marker}"))?;
+
         let (failures, others): (Vec<_>, Vec<_>) =
             self.results.iter().partition(|it| word(&it.marker, "state") == Some("failed"));
         failures.iter().try_for_each(|it| writeln!(f, "\n{}\n{}\n", it.marker, it.text))?;
@@ -199,6 +208,7 @@ fn word<'m>(marker: &'m str, key: &str) -> Option<&'m str> {
     marker.split(' ').find_map(|word| word.strip_prefix(key)?.strip_prefix('='))
 }
 
+/// Parses the comma-separated value of `key` in a marker, skipping invalid items.
 fn list<T: FromStr + Ord>(marker: &str, key: &str) -> BTreeSet<T> {
     let items = word(marker, key).unwrap_or_default().split(',').filter(|item| !item.is_empty());
     items.filter_map(|item| item.parse().ok()).collect()
@@ -208,7 +218,8 @@ fn joined(items: impl IntoIterator<Item: ToString>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(",")
 }
 
-/// Before a name is percent-encoded, its control characters are spelt out, such as `\u{a}` for a line break.
+/// Decodes a file name from a marker. Before a name is percent-encoded, its control characters are spelt out, such as
+/// `\u{a}` for a line break.
 fn decoded(word: &str) -> String {
     let text = percent_decode_str(word).decode_utf8_lossy();
     let mut parts = text.split("\\u{");

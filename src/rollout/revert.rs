@@ -66,7 +66,8 @@ impl FileHistory {
         self.changed().into_iter().filter(|path| self.is_undone_in(&self.now, path)).collect()
     }
 
-    /// Whether a topology has the old value of a changed path, or has dropped the new one. A third value is a fix.
+    /// Whether a topology has the old value of a changed path, or has dropped the new one. Any other value counts as a
+    /// fix, not a revert.
     fn is_undone_in(&self, topology: &TopologyValues, path: &str) -> bool {
         // An empty value removes a setting.
         let is_set =

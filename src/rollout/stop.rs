@@ -1,12 +1,12 @@
-//! When a rollout has stopped, so that only a person may resume it.
+//! Decides when a rollout counts as stopped, so that only a person may resume it.
 //!
-//! A stop is dated by a commit, because the clocks of a runner and a forge do not agree on what came first.
+//! A stop is dated by a commit, because a runner's clock may disagree with that of GitHub or GitLab.
 
 use std::collections::BTreeSet;
 
 use crate::rollout::decision::{Target, Verdict};
 
-/// A job has begun to apply a pull request, and has not succeeded.
+/// When a rollout stopped, because a job began to apply a pull request and did not succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Stop<Commit> {
     /// The job recorded no end, so any commit may be older than the stop.
@@ -15,12 +15,12 @@ pub enum Stop<Commit> {
     At(Commit),
 }
 
-/// What one job has done about one pull request.
+/// One job's attempt to apply one pull request.
 #[derive(Clone, Copy, Debug)]
 pub struct Attempt {
-    /// Whether it began to apply the pull request.
+    /// Whether the job began to apply the pull request.
     pub has_begun: bool,
-    /// Whether a person has started or repeated the job to resume that rollout.
+    /// Whether a person has started or repeated the job to resume the pull request's rollout.
     pub is_resumed: bool,
     /// How the whole job has ended.
     pub end: JobEnd,
@@ -29,16 +29,17 @@ pub struct Attempt {
 /// How a job has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JobEnd {
-    /// Nothing of its clusters waits.
+    /// The job left no change pending on its clusters.
     Succeeded,
-    /// It has left the rest to the run of a newer commit.
+    /// The job left the remaining changes to the run of a newer commit.
     HandedOver,
-    /// It failed, or was cancelled.
+    /// The job failed, or was cancelled.
     Failed,
 }
 
 impl Attempt {
-    /// The stop that the job leaves in place of its `earlier` one. `now` dates a stop.
+    /// Returns the stop to record after this attempt, in place of the job's `earlier` one. `now` creates a stop dated
+    /// at the present.
     pub fn stop<C>(
         self,
         earlier: Option<Stop<C>>,
@@ -54,8 +55,10 @@ impl Attempt {
     }
 }
 
-/// The stopped rollouts that a new pull request fixes, and so resumes: it changes the cluster at which they stand. Its
-/// clusters are those of the push. Returns each rollout's pull request, and the position of that cluster.
+/// Finds the stopped rollouts that a new pull request resumes, because it changes the cluster at which they stopped.
+///
+/// `is_in_push` marks the new pull request's clusters. Returns each rollout's pull request, and the index of that
+/// cluster.
 pub fn fixed_rollouts(targets: &[Target], verdicts: &[Verdict]) -> Vec<(u64, usize)> {
     let (mut met, mut fixed) = (BTreeSet::new(), Vec::new());
     let clusters = targets.iter().zip(verdicts).enumerate();

@@ -16,13 +16,14 @@ use crate::rollout::stop::Stop;
 /// The beginning of the line that names the clusters which are left to other jobs. Later jobs look for it.
 pub(crate) const OUTSIDE: &str = "- Reviewed, but not done, and not among the files of this job: ";
 
+/// One job's result in a comment: its marker line, and the quoted text for people.
 #[derive(Clone, Debug)]
 pub(super) struct JobResult {
     pub marker: String,
     pub text: String,
 }
 
-/// What a job writes into a comment.
+/// The new result that a job writes into a comment.
 #[derive(Debug)]
 pub(crate) struct Update<'a> {
     /// The digest of the job's `files`.
@@ -43,14 +44,15 @@ pub(crate) struct Update<'a> {
     pub text: String,
 }
 
+/// The state of a job, as its result marker records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum State {
     Started,
     Failed,
-    /// The job has ended well, and the request's changes were made by a rollout.
+    /// The job succeeded, and a rollout has applied the pull request's changes.
     Applied,
-    /// The job has ended well, and had nothing to apply.
+    /// The job succeeded, and had nothing to apply.
     Finished,
 }
 
@@ -59,17 +61,18 @@ impl Comment {
         !self.results.is_empty()
     }
 
-    /// The text of a job's result, unless that job has ended well.
+    /// Returns the text of a job's result, unless that job succeeded.
     pub(crate) fn unfinished_result(&self, job: &str) -> Option<&str> {
         self.result_of(job).filter(|result| !result.has_ended_well()).map(|it| it.text.as_str())
     }
 
-    /// The clusters that a job has applied.
+    /// Returns the positions of the clusters that a job has applied.
     pub(crate) fn applied(&self, job: &str) -> BTreeSet<usize> {
         self.result_of(job).map(|result| list(&result.marker, "applied")).unwrap_or_default()
     }
 
-    /// The stop of each job that has one. `job` is absent for a comment with another name than the job's.
+    /// Returns the stop of each job that has stopped the rollout. `job` and `run` identify the caller, and `job` is
+    /// `None` if the comment has a different `name` from the caller's.
     pub fn stops(&self, job: Option<&str>, run: &str) -> Vec<Stop<String>> {
         let stop = |result: &JobResult| {
             // Another job of this very run is still at work, or has passed: a failed one would have ended the run.
@@ -99,7 +102,8 @@ impl Comment {
         self.result_of(job).is_some_and(|result| result.held_runs().contains(run))
     }
 
-    /// Drops what earlier jobs have said about the clusters of other jobs. Returns whether they said anything.
+    /// Removes the warnings of earlier jobs about clusters that were left to other jobs. Returns whether there were
+    /// any.
     pub(crate) fn drop_outside_warnings(&mut self) -> bool {
         let is_warning = |line: &str| line.trim_start_matches("> ").starts_with(OUTSIDE);
         let mut has_dropped = false;
@@ -111,7 +115,7 @@ impl Comment {
         has_dropped
     }
 
-    /// Replaces a job's result, and keeps all that this has recorded.
+    /// Replaces a job's result, and carries over the clusters and runs that its earlier result recorded.
     pub(crate) fn update(&mut self, update: Update<'_>) {
         let Update {
             job,
@@ -126,16 +130,19 @@ impl Comment {
             leaves_clusters,
             text,
         } = update;
+
         let is_done = |position: &usize| self.results.iter().any(|it| it.has_done(*position));
         let earlier = self.result_of(job);
         let mut stopped = earlier.map(JobResult::stopped_runs).unwrap_or_default();
         stopped.extend(may_resume.then(|| run.to_owned()));
         let mut held = earlier.map(JobResult::held_runs).unwrap_or_default();
         held.extend(is_held.then(|| run.to_owned()));
+
         applied.extend((&self.applied(job) - &unchanged).into_iter().filter(is_done));
         unchanged.extend((1..=self.clusters().count()).filter(is_done));
         let done = &applied | &unchanged;
         used_up.extend(earlier.iter().flat_map(|it| list::<usize>(&it.marker, "used")));
+
         let stop = match &stop {
             None => "none",
             Some(Stop::Undated) => "undated",
@@ -151,6 +158,7 @@ impl Comment {
             joined(&used_up - &done),
             if held.is_empty() { String::new() } else { format!("held={} ", joined(&held)) },
         );
+
         // Once all is done, the failure of a job that had other `files` is no longer true.
         let is_over = done.len() == self.clusters().count() && !leaves_clusters;
         let is_kept = |result: &JobResult| {
@@ -174,6 +182,7 @@ impl JobResult {
         word(&self.marker, "state") == Some("started")
     }
 
+    /// Returns the job's stop. A job that recorded no end counts as stopped at an unknown time.
     fn stop(&self) -> Option<Stop<String>> {
         if self.lacks_end() { Some(Stop::Undated) } else { self.recorded_stop() }
     }
@@ -201,16 +210,18 @@ impl JobResult {
         list(&self.marker, "held")
     }
 
+    /// Whether this result records the cluster at this position as done.
     pub(super) fn has_done(&self, position: usize) -> bool {
         let has = |key| word(&self.marker, key).is_some();
         // etcdplan 0.2 has no lists.
         if !has("stopped") && !has("down") {
             return self.has_ended_well();
         }
+
         let lists = ["applied", "unchanged", "unmade", "withdrawn"];
         let mut done: BTreeSet<usize> =
             lists.iter().flat_map(|key| list(&self.marker, key)).collect();
-        // etcdplan 0.3 also lists the cluster that was changed, and then was not well.
+        // etcdplan 0.3 also lists the cluster that was unhealthy after its change.
         if !has("stopped") && self.text.contains("**Stopped after**") {
             done.pop_last();
         }
