@@ -37,7 +37,8 @@ pub(crate) struct TopologyFile<'a, H> {
     pub hosts: &'a H,
 }
 
-/// An observation with its evidence. Host names are resolved too, because two names may point to one machine.
+/// Observes the cluster, and gathers the evidence that every plan needs. Host names are resolved too, because two names
+/// may point to one machine.
 pub(crate) async fn recording(
     file: Option<TopologyFile<'_, impl HostOperations>>,
     cluster: &impl Etcd,
@@ -51,6 +52,7 @@ pub(crate) async fn recording(
             return look_during_move(wanted.map(|wanted| wanted.hosts), why).await;
         }
     };
+
     let certificates = cluster.certificates(
         &live,
         wanted.map(|wanted| wanted.topology),
@@ -67,6 +69,7 @@ pub(crate) async fn recording(
         installs::read(cluster, &live),
         Box::pin(last_apply::settings(cluster, &live))
     );
+
     let has_hook = |hook| wanted.is_some_and(|wanted| wanted.hooks.program(hook).is_some());
     let unread = installs.as_ref().err().filter(|_| has_hook(Hook::Install));
     let unread_keys = settings.as_ref().err().cloned();
@@ -98,6 +101,7 @@ pub(crate) async fn recording(
         },
         ..Evidence::default()
     };
+
     let entries = wanted.iter().flat_map(|wanted| &wanted.topology.members);
     let entries = entries.flat_map(|member| [&member.peer_urls, &member.client_urls]);
     let urls = live.members.iter().flat_map(|member| [&member.peer_urls, &member.client_urls]);
@@ -108,6 +112,7 @@ pub(crate) async fn recording(
         Some((name, found))
     }));
     let addresses = answers.await.into_iter().flatten().collect();
+
     let mut now = Recording { live: Observation { addresses, ..live }, evidence };
     if let Some(file) = wanted.filter(|file| interrupted_move::needs_hosts(&now, file.topology)) {
         now.evidence.hosts = host_facts(file.hosts, &now).await;
@@ -130,7 +135,8 @@ fn local_settings(
     all
 }
 
-/// The members that an unfinished change has started. A healthy cluster whose last apply has finished is not asked.
+/// Returns the members that an unfinished change has started, each with the digest of the file that it was started
+/// with. A healthy cluster whose last apply has finished is not asked.
 async fn unfinished_starts(cluster: &impl Etcd, live: &Observation) -> BTreeMap<MemberId, String> {
     let mut starts = BTreeMap::new();
     let is_healthy = live.down().next().is_none();
@@ -147,7 +153,8 @@ async fn unfinished_starts(cluster: &impl Etcd, live: &Observation) -> BTreeMap<
     starts
 }
 
-/// No member answers while the only voter is down for a move. The last observation is then read from its new host.
+/// Returns the recording that a move of the only voter saved on its new host, because no member answers during that
+/// move. Fails with `why` if there is none.
 async fn look_during_move(
     hosts: Option<&impl HostOperations>,
     why: Vec<Finding>,
@@ -159,7 +166,7 @@ async fn look_during_move(
     }
 }
 
-/// The facts of all hosts that a plan may work on. `None`: the file's driver cannot see them.
+/// Reads the facts of all hosts that a plan may work on. Returns `None` if the file's driver cannot read hosts.
 pub(crate) async fn host_facts(
     hosts: &impl HostOperations,
     now: &Recording,
@@ -180,6 +187,7 @@ async fn listening(topology: &Topology, live: &Observation, cluster: &impl Etcd)
         .iter()
         .filter(is_new)
         .flat_map(|entry| entry.peer_urls.iter().chain(&entry.client_urls));
+
     let is_free = |url: &&Url| !services.contains(url) && !listed().any(|taken| taken.is_at(url));
     let attempts = own
         .filter(is_free)

@@ -1,4 +1,5 @@
-//! Observes a cluster for a command, and waits out an election, a start, or the silence of a member.
+//! Observes a cluster for a command. Waits for elections and starts to finish, and until silent members can be
+//! recognized.
 
 use std::future::pending;
 use std::time::Duration;
@@ -37,7 +38,8 @@ pub(crate) async fn look_and_tell(
     live.map_err(|findings| findings.into_iter().map(Finding::into_error).collect())
 }
 
-/// Observes the cluster once, or until it is known whether a member that does not answer is silent.
+/// Observes the cluster, and repeats that for a limited time until it is known whether unresponsive members still send
+/// peer traffic.
 pub(crate) async fn look_past_silence(cluster: &impl Etcd) -> Result<Observation, Vec<Finding>> {
     let began = cluster.now();
     loop {
@@ -49,7 +51,7 @@ pub(crate) async fn look_past_silence(cluster: &impl Etcd) -> Result<Observation
     }
 }
 
-/// Does other work while the time passes for which a member must be silent.
+/// Runs `work` while peer traffic is counted, so that the wait to recognize a silent member overlaps with it.
 pub(super) async fn while_counting_traffic<T>(
     cluster: &impl Etcd,
     work: impl Future<Output = T>,
@@ -84,6 +86,7 @@ pub(super) async fn look_until_settled(
         }
         let mut live = look?;
         tell(&live);
+
         let (waited, has_quorum) =
             (already + cluster.now().saturating_sub(began), live.standing().has_quorum());
         // A starting member runs but does not answer yet, or its peers have not connected to it yet.
@@ -99,6 +102,7 @@ pub(super) async fn look_until_settled(
             }
             return Ok(live);
         }
+
         cluster.sleep(PAUSE).await;
     }
 }
@@ -108,7 +112,8 @@ pub(crate) fn is_no_answer(why: &[Finding]) -> bool {
     why.iter().all(|finding| finding.code == code::NO_ANSWER)
 }
 
-/// Each new leader begins the count of silence again, so the wait needs a limit.
+/// Whether to keep waiting to see if a member is silent. The wait is limited, because each new leader restarts the
+/// count.
 fn is_counting(cluster: &impl Etcd, began: Duration) -> bool {
     cluster.awaits_silence() && cluster.now().saturating_sub(began) < LONGEST_ELECTION
 }
@@ -120,12 +125,14 @@ pub(crate) async fn explain_silence(
     cluster: &impl Etcd,
 ) -> Vec<Finding> {
     let Some(file) = file.filter(|_| is_no_answer(&why)) else { return why };
+
     let is_open = async |urls: &Urls| {
         join_all(urls.iter().map(|url| cluster.accepts_connections(url))).await.contains(&true)
     };
     let ports =
         file.members.iter().map(|it| join(is_open(&it.peer_urls), is_open(&it.client_urls)));
     let hidden = join_all(ports).await.iter().filter(|(peer, client)| *peer && !client).count();
+
     if let Some(silence) = why.first_mut().filter(|_| hidden > file.members.len() / 2) {
         *silence = Finding { help: Vec::new(), ..silence.clone() }
             .detail(format!(

@@ -1,4 +1,4 @@
-//! Leads from a `plan` or `apply` that meets an outage to the command that ends it.
+//! Hints for a `plan` or `apply` that finds an outage: they name the command that ends it.
 
 use crate::base::finding::Finding;
 use crate::base::help::{Flag, Hint, Members, Verb};
@@ -36,14 +36,14 @@ pub(super) fn request_to_start(
     stays_down.then_some(start)
 }
 
-/// Advises `apply --restart all`, whose plan has been accepted.
+/// Adds `apply --restart all` as the first hint. The caller has checked that its plan is accepted.
 pub(super) fn advise_start(made: PlanResult) -> PlanResult {
     let help = Hint::new("start the stopped members with the file's settings");
     with_first_hint(made, help.run(Verb::Apply.with([Flag::RESTART_ALL])).planned())
 }
 
-/// The hint for a `plan --restart` that could not read a disk over ssh. That needs etcdplan on the host, and only
-/// `apply` uploads it.
+/// Returns a hint to use `apply` if `plan --restart` could not read a disk over ssh. Reading a disk needs etcdplan on
+/// the host, and only `apply` uploads it.
 pub(super) fn hint_for_unread_disks(
     seen: &Recording,
     topology: &Topology,
@@ -76,7 +76,7 @@ pub(super) fn with_first_hint(made: PlanResult, hint: Hint) -> PlanResult {
     };
 
     if let Some(first) = why.first_mut() {
-        // It replaces the guess that a start may help.
+        // The new hint replaces the guess that a start may help.
         first.help.retain(|help| !help.hint().runs(Verb::Plan));
         first.help.insert(0, hint.into());
     }

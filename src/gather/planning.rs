@@ -25,14 +25,14 @@ use crate::plan::repairs;
 use crate::plan::request::{ChangeRequest, Request, Task};
 use crate::topology::Topology;
 
-/// The flags that ask for more evidence, or for less.
+/// The flags that control how much evidence is gathered.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EvidenceFlags {
-    /// `--check-hosts`.
+    /// Whether `--check-hosts` asks to read and check the hosts.
     pub checks_hosts: bool,
     /// The plan is about to be applied, so the hosts of its steps are checked.
     pub is_for_apply: bool,
-    /// `--no-verify`.
+    /// Whether `--no-verify` turns off the comparison of hashes.
     pub skips_hashes: bool,
 }
 
@@ -45,7 +45,7 @@ impl EvidenceFlags {
     }
 }
 
-/// Gathers the evidence for a request, and plans.
+/// Gathers the evidence that a request needs from the live cluster and its hosts, and makes the plan.
 pub async fn plan_live(
     topology: &Topology,
     request: &Request,
@@ -120,10 +120,12 @@ async fn gather_and_plan(
     if request.refreshes && !probes_hosts {
         return Err(needs_ssh("--refresh").into());
     }
+
     let reads_hosts = flags.reads_hosts(request);
     if reads_hosts {
         hosts.log_in_ahead().await;
     }
+
     let file = TopologyFile { topology, hooks: &request.hooks, hosts: &*hosts };
     let mut seen = match gather::recording(Some(file), cluster).await {
         Err(why)
@@ -172,9 +174,11 @@ async fn gather_and_plan(
         }
         seen => seen?,
     };
+
     if !flags.skips_hashes && change.is_some_and(|asked| needs_hashes(asked, &seen.live)) {
         seen.evidence.data = cluster.verify(&seen.live).await.comparison;
     }
+
     // In an outage, only a plan knows the members.
     if reads_hosts && seen.evidence.remains.survey.disks.is_empty() && !seen.live.members.is_empty()
     {
@@ -194,6 +198,7 @@ async fn gather_and_plan(
     if plan.applyable {
         return Ok(plan);
     }
+
     if !flags.is_for_apply
         && let Some(hint) = outage::hint_for_unread_disks(&seen, topology, request)
     {
@@ -209,6 +214,7 @@ async fn gather_and_plan(
             return Ok(repair);
         }
     }
+
     Ok(plan)
 }
 
@@ -235,7 +241,7 @@ async fn plan_and_check(
     make_with_advice(topology, &seen, request)
 }
 
-/// The checks of the steps need a first plan. Their result is evidence for the final one.
+/// Checks the hosts of a preliminary `plan`, and adds the results to `seen` as evidence for the final plan.
 async fn add_checks(seen: &mut Recording, plan: &Document, hosts: &mut impl HostOperations) {
     let (Ok(findings) | Err(findings)) = hosts.check(&plan.left_to_check(seen)).await;
     seen.evidence.checks.extend(findings);
@@ -243,7 +249,8 @@ async fn add_checks(seen: &mut Recording, plan: &Document, hosts: &mut impl Host
         hosts.checked().map(|checked| checked.sites).or(seen.evidence.hosts.take());
 }
 
-/// Adds a help to the findings that no member answers, unless members are known to run. The least destructive way comes first.
+/// Inserts `hint` before the advice to recover, so that the least destructive remedy comes first. A finding without
+/// that advice, as when members are known to run, is unchanged.
 fn before_recovery(mut silence: Vec<Finding>, hint: &Hint) -> Vec<Finding> {
     for finding in &mut silence {
         if finding.withdraw(Remedy::Recover) {
@@ -277,8 +284,10 @@ pub(crate) fn needs_ssh(flag: &str) -> Finding {
         )
 }
 
-/// A member continues to defragment after its apply is killed. Until it finishes, a plan of upkeep would treat it as
-/// down. Calls `on_wait` if there is such a member.
+/// Before upkeep is planned, waits up to `limit` for a running defragmentation to finish.
+///
+/// A member continues to defragment after its apply is killed, and the plan would treat it as down. Calls `on_wait` if
+/// there is such a member.
 pub async fn wait_for_defragmentation(
     request: &Request,
     limit: Duration,
@@ -288,6 +297,7 @@ pub async fn wait_for_defragmentation(
     if !matches!(request.task, Task::Upkeep(_)) || !cluster.is_defragmenting().await {
         return;
     }
+
     on_wait();
     let began = cluster.now();
     while cluster.now().saturating_sub(began) < limit && cluster.is_defragmenting().await {
@@ -295,7 +305,8 @@ pub async fn wait_for_defragmentation(
     }
 }
 
-/// `--bootstrap`, when no member answers. A first plan says which member the hosts are checked for.
+/// Plans `--bootstrap` when no member answers. A preliminary plan supplies the first member, which the host checks
+/// need.
 async fn plan_bootstrap(
     topology: &Topology,
     request: &Request,
@@ -308,6 +319,7 @@ async fn plan_bootstrap(
     if !plan.applyable {
         return plan;
     }
+
     let recorded = seen.evidence.recorded_settings();
     (seen.evidence.hosts, seen.evidence.listening) = tokio::join!(
         hosts.facts(&plan.base, &recorded),
@@ -318,6 +330,7 @@ async fn plan_bootstrap(
             if seen.evidence.hosts.is_none() { plan } else { make(topology, &seen, request) };
         add_checks(&mut seen, &plan, hosts).await;
     }
+
     make(topology, &seen, request)
 }
 
@@ -330,7 +343,7 @@ fn needs_hashes(asked: &ChangeRequest, live: &Observation) -> bool {
     asked.trust.is_some() || live.members.iter().any(is_replaced)
 }
 
-/// The recording of a cluster of which no member answers.
+/// Returns an empty recording with the current time, for a cluster in which no member answers.
 fn without_answer(cluster: &impl Etcd) -> Recording {
     let format_version = json::FORMAT_VERSION.to_owned();
     Observation { format_version, observed_at: cluster.date(), ..Observation::default() }.into()

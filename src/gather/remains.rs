@@ -25,9 +25,11 @@ use crate::plan::recovery::{loss, unconfigured_data};
 use crate::plan::request::{Request, Task};
 use crate::topology::{MemberSpec, Topology};
 
-/// Adds what the disks and the members show to the `remains` that the operator has named. `by_hand` has the disks that
-/// the operator has inspected. `on_failures` gets a warning for each host that cannot be inspected: its member then
-/// counts as unseen.
+/// Inspects the disks and asks the members of a lost cluster, and adds the results to the `remains` that the operator
+/// supplied.
+///
+/// `by_hand` has the disks that the operator has inspected. `on_failures` gets a warning for each host that cannot be
+/// inspected: its member then counts as unseen.
 pub async fn survey(
     topology: &Topology,
     mut remains: RecoveryEvidence,
@@ -38,6 +40,7 @@ pub async fn survey(
 ) -> Result<RecoveryEvidence, Vec<Finding>> {
     let began = cluster.now();
     remains.survey.observed_at = cluster.date();
+
     let mut disks = while_counting_traffic(cluster, hosts.inspect_disks(topology)).await;
     // The plan reports a lost host. But if that host answers, the operator must hear why its disk was not read.
     let is_lost =
@@ -54,7 +57,7 @@ pub async fn survey(
     Ok(remains)
 }
 
-/// Adds the inspections, and the highest revision on any disk that has served.
+/// Adds the inspections of the disks to `remains`, with the highest revision of any data that has served clients.
 pub(crate) fn add_disks(remains: &mut RecoveryEvidence, disks: DiskInspections) {
     remains.hosts = disks.hosts;
     for (member, found) in disks.inspections {
@@ -80,7 +83,8 @@ pub(crate) fn add_disks(remains: &mut RecoveryEvidence, disks: DiskInspections) 
     }
 }
 
-/// What a saved plan's restore would lose now. `remains` has its backup, unless that can no longer be read.
+/// Returns a finding that says which writes a saved plan's restore would lose now. `remains` has its backup, unless
+/// that can no longer be read.
 pub(crate) async fn current_loss(
     plan: &Document,
     mut remains: RecoveryEvidence,
@@ -103,7 +107,8 @@ pub(crate) async fn current_loss(
     if is_roll_back { loss::of_roll_back(&remains) } else { loss::of_restore(&remains) }
 }
 
-/// Asks every member that a disk or the backup lists: it may have moved, or be missing from the file.
+/// Observes the members that still answer, and adds the result to `remains`. Every member that a disk or the backup
+/// lists is asked, because it may have moved, or be missing from the file.
 async fn add_members(
     remains: &mut RecoveryEvidence,
     topology: &Topology,
@@ -115,6 +120,7 @@ async fn add_members(
     let listed = on_disks.flat_map(|member| &member.client_urls);
     let listed = listed.cloned().chain(client_urls_to_ask(&lost, topology));
     let cluster = cluster.for_lost_cluster(&lost, &listed.collect())?;
+
     // If no disk has a member list, the plan explains how to inspect the disks.
     let is_unknown = lost.members.is_empty();
     let is_no_answer = |why: &Finding| {
@@ -122,6 +128,7 @@ async fn add_members(
             && why.code != code::NO_TUNNEL
             && (why.code != code::MAY_HAVE_QUORUM || is_unknown)
     };
+
     let is_down = shows_majority_down(&remains.survey, topology, &lost, &cluster).await;
     let waited = cluster.now().saturating_sub(began) + if is_down { START } else { Duration::ZERO };
     let live = match look_until_settled(&cluster, waited, &mut |_| {}).await {
@@ -130,6 +137,7 @@ async fn add_members(
         Err(findings) if findings.iter().all(is_no_answer) => return Ok(()),
         Err(findings) => return Err(findings),
     };
+
     remains.silence = cluster.silence();
     remains.v2_keys.extend(cluster.v2_keys(&live).await);
     if remains.survey.backup.is_some() {
@@ -139,8 +147,10 @@ async fn add_members(
     Ok(())
 }
 
-/// Where the members of a lost cluster may still answer. The backups of some releases, such as 3.5.16, have no client
-/// URLs. Such a voter is asked on its host, at the client port of an entry that has the same peer port.
+/// Returns the client URLs at which the members of a lost cluster may still answer.
+///
+/// The backups of some releases, such as 3.5.16, have no client URLs. Such a voter is asked on its host, at the client
+/// port of an entry that has the same peer port.
 pub(crate) fn client_urls_to_ask(lost: &Observation, topology: &Topology) -> Vec<Url> {
     let guess = |peer: &Url| {
         let has_port = |entry: &&MemberSpec| {
@@ -149,6 +159,7 @@ pub(crate) fn client_urls_to_ask(lost: &Observation, topology: &Topology) -> Vec
         let mut clients = topology.members.iter().find(has_port)?.client_urls.iter();
         Some(clients.find(|url| !url.is_socket())?.on_host(peer.host()))
     };
+
     let unknown = lost.voters().filter(|voter| voter.client_urls.is_empty());
     let guesses = unknown.filter_map(|voter| guess(voter.peer_urls.first()?));
     lost.members.iter().flat_map(|member| &member.client_urls).cloned().chain(guesses).collect()
@@ -166,6 +177,7 @@ async fn shows_majority_down(
         let disk = entry.and_then(|entry| survey.disks.get(&entry.name));
         disk.is_none_or(|disk| disk.as_ref().is_some_and(|disk| disk.state == DiskState::Runs))
     };
+
     let silent =
         join_all(lost.voters().filter(may_start).map(|voter| cluster.is_silent(voter))).await;
     let (voters, healthy) =
@@ -173,7 +185,7 @@ async fn shows_majority_down(
     voters > 0 && !Standing { voters, healthy }.has_quorum()
 }
 
-/// The members of the lost cluster, as a plan finds them in the disks and the backup alone.
+/// Returns the lost cluster as the recovery planner reconstructs it from the disks and the backup alone.
 fn lost_cluster(topology: &Topology, survey: &Survey) -> Observation {
     let mut seen = Recording::default();
     seen.evidence.remains.survey = survey.clone();

@@ -13,7 +13,7 @@ use crate::gather::look::{explain_silence, look};
 use crate::report::Status;
 use crate::topology::Topology;
 
-/// Finds all that is wrong with the cluster.
+/// Observes the cluster, and returns its status with all problems found. `verifies` also compares the members' hashes.
 pub(crate) async fn examine(
     cluster: &impl Etcd,
     file: Option<&Topology>,
@@ -27,7 +27,8 @@ pub(crate) async fn examine(
     Ok(assess(cluster, &live, cluster.now().saturating_sub(began), file, verifies).await)
 }
 
-/// Adds the certificates and a comparison of the data to an observation, which `took` this long.
+/// Builds the status of an observed cluster: checks its certificates, compares its data, and reads etcdplan's keys.
+/// `took` is how long the observation took.
 pub(crate) async fn assess(
     cluster: &impl Etcd,
     live: &Observation,
@@ -40,6 +41,7 @@ pub(crate) async fn assess(
     let mut status = Status::new(live.clone(), name).with_databases(cluster.databases());
     status.broken_links = cluster.broken_links();
     status.findings.splice(0..0, named.and_then(|named| named.check_id(live).err()));
+
     let certificates = cluster.certificates(live, file, took);
     let compared = async {
         if verifies {
@@ -56,9 +58,10 @@ pub(crate) async fn assess(
         compared,
     )
     .await;
+
     status.last_outcome = outcome.unwrap_or_default();
     status.warnings.extend(record.err().and_then(|unread| unread.warning()));
-    // Most clusters have no hook `install`, so only a plan with that hook warns of records that cannot be read.
+    // Most clusters have no `install` hook, so only a plan with that hook warns of records that cannot be read.
     status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));
     status.warnings.extend(file.and_then(|file| members_differ(file, live)));
     status.with_certificates(certificates)

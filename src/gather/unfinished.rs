@@ -10,12 +10,14 @@ impl UnfinishedWork {
     /// Adds the intent, the recorded settings and the lock's holder. A cluster without unfinished work is not asked.
     pub async fn with_keys(mut self, cluster: &impl Etcd) -> Self {
         let (Some(live), true) = (&self.live, self.exists()) else { return self };
+
         self.evidence.intent = last_apply::intent_or_restore(cluster, live).await;
         self.evidence.unfinished_starts = unfinished_starts(cluster, live).await;
 
         let SettingsRecord { given, originals, .. } =
             last_apply::settings(cluster, live).await.unwrap_or_default();
         (self.evidence.settings, self.evidence.originals) = (given, originals);
+
         // With `policy.refresh` the hosts decide, so the record stands in for them only if the apply changes settings.
         if self.request.refreshes {
             self.request.refreshes = false;
