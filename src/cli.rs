@@ -1,7 +1,7 @@
 //! The command line: parse, run, exit.
 //!
-//! Every command is a function `run(args, console) -> Result<Exit, Vec<Finding>>`. What it returns as
-//! an error is printed, and decides the exit code.
+//! Every command is a function `run(args, console) -> Result<Exit, Vec<Finding>>`. If it returns an error, the findings
+//! are printed and decide the exit code.
 
 mod activity;
 mod apply;
@@ -55,13 +55,16 @@ pub fn main() -> ExitCode {
     bug_report::explain_panics();
     // Installed completion scripts of the first release ask the program on every TAB.
     clap_complete::CompleteEnv::with_factory(Cli::command).var("ETCDPLAN_COMPLETE").complete();
+
     let typed: Vec<_> = env::args_os().collect();
     let mut words = typed.clone();
     let default_file = guesses::refuse_misread_flag(&words)
         .and_then(|()| default_file::add_to(&mut words, Cli::command()));
+
     let matches = Cli::command().try_get_matches_from(&words);
     let invocation = Invocation::new(Cli::command(), matches.as_ref().cloned().unwrap_or_default());
     let mut console = Console::new(Box::leak(Box::new(invocation)));
+
     let ended = match (default_file, matches.and_then(|matches| Cli::from_arg_matches(&matches))) {
         (Err(why), _) => Err(why.into()),
         (Ok(default_file), Ok(cli)) => {
@@ -71,6 +74,7 @@ pub fn main() -> ExitCode {
             let log = bug_report::start_log();
             console.can_redraw &= !cli.quiet && !debug_log::is_on();
             console.reports_json = cli.command.fails_in_json();
+
             if !cli.quiet && (console.can_redraw || !console.reports_json) {
                 activity::display(console.can_redraw);
             }
@@ -78,6 +82,7 @@ pub fn main() -> ExitCode {
                 console.note(format!("Using `{}`.", file.display()));
             }
             console.report(guesses::surprising_path(&cli.command).as_slice());
+
             if cli.command.reads_cluster() {
                 activity::begin("Reading the cluster");
             }
@@ -85,6 +90,7 @@ pub fn main() -> ExitCode {
         }
         (_, Err(error)) => help(&error, &typed, console),
     };
+
     activity::set(None);
     ExitCode::from(ended.unwrap_or_else(|findings| console.fail(&findings)).code())
 }
@@ -100,6 +106,7 @@ fn help(error: &clap::Error, words: &[OsString], console: Console) -> Result<Exi
         let finding = guesses::instead_of(error, words).unwrap_or_else(|| diagnostic::usage(error));
         return Err(finding.details(unused).into());
     }
+
     console.print(&error.render().ansi().to_string())?;
     Ok(Exit::Done)
 }
@@ -143,7 +150,8 @@ fn run(command: &Command, console: Console) -> Result<Exit, Vec<Finding>> {
     }
 }
 
-/// A test derives these files from the types. That code would be several times their size.
+/// Returns a JSON Schema. A test generates these files from the types, because the generating code would take several
+/// times as much space in the binary.
 const fn schema(name: Schema) -> &'static str {
     match name {
         Schema::Topology => include_str!("../schemas/topology.v1.json"),
@@ -153,13 +161,13 @@ const fn schema(name: Schema) -> &'static str {
     }
 }
 
-/// For that test, because the type is private.
+/// Generates the schema of `apply --format json` for the schema test, which cannot name the private type.
 #[doc(hidden)]
 pub fn result_schema() -> schemars::Schema {
     schema_for!(apply::ApplyResult)
 }
 
-/// For the tests of hints and of the manual.
+/// Returns the command-line parser, so that tests can check the commands in hints and in the manual.
 #[doc(hidden)]
 pub fn parser() -> clap::Command {
     Cli::command()
@@ -170,18 +178,20 @@ fn block_on<T>(work: impl Future<Output = Result<T, Vec<Finding>>>) -> Result<T,
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Finding::error("E0002", error))?;
     let ended = runtime.block_on(work);
+
     // Do not wait for blocking tasks: one may still be reading the answer to a prompt.
     runtime.shutdown_background();
     ended
 }
 
-/// Drops the work at Ctrl-C or SIGTERM, so that its temporary files are deleted.
+/// Runs `work` until it finishes, or until Ctrl-C or SIGTERM. A signal drops it, which deletes its temporary files.
 async fn until_interrupted<T>(
     work: impl Future<Output = Result<T, Vec<Finding>>>,
 ) -> Result<T, Vec<Finding>> {
     let listen = |kind| signal(kind).map_err(|error| Finding::error("E0002", error));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
+
     tokio::select! {
         ended = Box::pin(work) => return ended,
         _ = interrupt.recv() => {}

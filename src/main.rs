@@ -1,4 +1,4 @@
-//! The program: everything is in the library.
+//! The `etcdplan` binary. All its logic is in the library.
 
 use std::process::ExitCode;
 

@@ -13,12 +13,12 @@ use crate::base::awaited::Awaited;
 use crate::base::text::escaped;
 use crate::cli::diagnostic::is_unicode;
 
-/// Wider lines are hard to read.
+/// The maximum width of a printed finding, in columns. Wider lines are hard to read.
 pub(super) const WIDTH: usize = 100;
 
 const TICK: Duration = Duration::from_millis(200);
 
-/// The longest silence in a log.
+/// Without a terminal, the current activity is logged after this long without output.
 const LOG_INTERVAL: Duration = Duration::from_secs(25);
 
 static STATE: Mutex<State> =
@@ -30,9 +30,10 @@ struct State {
     last_output: Option<Instant>,
 }
 
+/// What the command is doing, and since when.
 pub(super) struct Activity {
     pub title: String,
-    /// What it waits for. Otherwise the line names the awaited hosts.
+    /// What the command is waiting for. If `None`, the line names any hosts that have yet to answer.
     pub reason: Option<String>,
     pub since: Instant,
 }
@@ -40,7 +41,7 @@ pub(super) struct Activity {
 /// Starts the thread that shows the activity: in one line on a terminal, or else in a log.
 pub(super) fn display(is_terminal: bool) {
     let interval = if is_terminal { TICK } else { LOG_INTERVAL };
-    // Without this thread, the command only shows less.
+    // If the thread cannot start, the command still works, without the activity line.
     let _ = thread::Builder::new().spawn(move || {
         loop {
             let mut state = state();
@@ -53,7 +54,7 @@ pub(super) fn display(is_terminal: bool) {
     });
 }
 
-/// Returns the previous activity.
+/// Replaces the current activity, and returns the previous one. `None` erases the line.
 pub(super) fn set(activity: Option<Activity>) -> Option<Activity> {
     let mut state = state();
     if activity.is_none() {
@@ -66,14 +67,14 @@ pub(super) fn begin(title: impl Into<String>) {
     set(Some(Activity { title: title.into(), reason: None, since: Instant::now() }));
 }
 
-/// Changes the title, and lets the timer run on.
+/// Changes the title of the current activity without resetting its timer.
 pub(super) fn retitle(title: String) {
     if let Some(activity) = &mut state().activity {
         activity.title = title;
     }
 }
 
-/// Keeps the line off the screen while other output is written.
+/// Runs `write` with the activity line erased, so that the two outputs do not mix.
 pub(super) fn around_output<T>(write: impl FnOnce() -> T) -> T {
     let mut state = state();
     state.erase();
@@ -81,7 +82,7 @@ pub(super) fn around_output<T>(write: impl FnOnce() -> T) -> T {
     write()
 }
 
-/// The same for a prompt, during which other threads may still print.
+/// Hides the activity line during a prompt, and restarts its timer afterwards. Other threads can print meanwhile.
 pub(super) fn around_prompt<T>(ask: impl FnOnce() -> T) -> T {
     let (paused, answer) = (set(None), ask());
     set(paused.map(|activity| Activity { since: Instant::now(), ..activity }));
@@ -99,18 +100,21 @@ impl State {
         let reason =
             reason.clone().or_else(|| Some(format!("waiting for {}", awaited?.join(", "))));
         let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+
         let seconds = since.elapsed().as_secs();
         let minutes = if seconds < 60 { String::new() } else { format!("{}m", seconds / 60) };
         let line = escaped(format!("{title}{reason}   {minutes}{}s", seconds % 60));
+
         if is_terminal {
             let signs = if is_unicode() { "⠋⠙⠸⠴⠦⠇" } else { "|/-\\" };
             let turn = usize::try_from(since.elapsed().as_millis() / TICK.as_millis() % 12);
             let sign = signs.chars().cycle().nth(turn.unwrap_or_default()).unwrap_or_default();
-            // This leaves room for the `^C` of the terminal.
+            // Leave room for the `^C` that the terminal echoes.
             write_raw(&redrawn(&format!("  {sign} {line}"), columns().saturating_sub(3)));
         } else {
             write_raw(&(line + "\n"));
         }
+
         (self.is_drawn, self.last_output) = (is_terminal, Some(Instant::now()));
     }
 
@@ -121,12 +125,13 @@ impl State {
     }
 }
 
-/// Bypasses `anstream`, which would treat cursor movements as colours.
+/// Writes directly to standard error, because `anstream` would treat cursor movements as colours.
 fn write_raw(text: &str) {
     let _ = io::stderr().write_all(text.as_bytes());
 }
 
-/// Erases from the cursor's row downwards, and returns to that row, so that the next call erases all of this line.
+/// Wraps `line`, and adds the escape codes that erase the previous one. The cursor ends on the first row, so that the
+/// next call erases every row.
 fn redrawn(line: &str, width: usize) -> String {
     let options = Options::new(width)
         .subsequent_indent("        ")

@@ -48,7 +48,7 @@ use confirmation::{agrees_to_drop, check_can_ask, check_was_confirmed, confirm};
 use recorder::{Form, Recorder};
 pub(super) use result::ApplyResult;
 
-/// What the command line names.
+/// The input of `apply`: a saved plan, or a request to plan a topology file.
 enum Input {
     SavedPlan(Box<Document>),
     File(Box<Request>),
@@ -62,15 +62,18 @@ pub(super) fn run(args: &Apply, console: Console) -> Result<Exit, Vec<Finding>> 
     if args.format == TextOrJson::Text {
         return apply_one(args, None, &Recorder::unused(), console);
     }
+
     let recorder = Recorder::start(Form::Document, args.expected_ids().next().cloned(), console)?;
     let recording = Console { final_result: Some(recorder), ..console };
     let exit = apply_one(args, None, recorder, recording)
         .unwrap_or_else(|findings| recording.fail(&findings));
+
     recorder.print(exit, console);
     Ok(exit)
 }
 
-/// `confirmed` has the findings that were shown before a prompt for several clusters.
+/// Applies a saved plan or a topology file to one cluster. If one prompt covered several clusters, `confirmed` has this
+/// cluster's findings as they were shown then.
 fn apply_one(
     args: &Apply,
     confirmed: Option<&[Finding]>,
@@ -83,6 +86,7 @@ fn apply_one(
             Finding::error(code::USAGE, "`--expect` has several ids for one cluster").into()
         );
     }
+
     let (wanted, input) = &read_input(args, console)?;
     block_on(Box::pin(OneApply { args, wanted, input, confirmed, recorder, console }.run()))
 }
@@ -93,13 +97,14 @@ fn read_input(args: &Apply, console: Console) -> Result<(Wanted, Input), Vec<Fin
         console.invocation.set_file_of_plan(&plan.source.file);
         return Ok((Wanted::of_plan(&plan)?, Input::SavedPlan(plan.into())));
     }
+
     let wanted = file::topology(args.file.first().map_or("-".as_ref(), PathBuf::as_path))?;
     check_policy(&wanted.warnings)?;
     let request = request(&wanted, &args.requests, args.hosts);
     Ok((wanted, Input::File(request.into())))
 }
 
-/// What all phases of an apply to one cluster need.
+/// The context that all phases of an apply to one cluster share.
 #[derive(Clone, Copy)]
 struct OneApply<'a> {
     args: &'a Apply,
@@ -115,10 +120,13 @@ impl OneApply<'_> {
         let Self { args, wanted, recorder, console, .. } = self;
         let mut machines = wanted.machines(console)?.with_host_program(args.host_program.path());
         let cluster = args.connection.cluster(Some(wanted), console).await?;
+
         let (plan, age) = self.plan(&cluster, &mut machines).await?;
         recorder.record(|result| result.set_plan(&plan));
+
         let cluster = Arc::new(client_for(&plan, cluster)?);
         let ended = Box::pin(self.check_and_perform(&plan, age, &cluster, machines)).await;
+
         if recorder.needs_health()
             && let Ok(live) = look(&*cluster).await
         {
@@ -127,7 +135,7 @@ impl OneApply<'_> {
         ended
     }
 
-    /// The saved plan, or a new one for which the hosts were checked.
+    /// Returns the saved plan, or else plans the topology file against the live cluster and its hosts.
     async fn plan(
         self,
         cluster: &Cluster,
@@ -138,6 +146,7 @@ impl OneApply<'_> {
             Input::SavedPlan(plan) => return Ok(((**plan).clone(), PlanAge::Saved)),
             Input::File(request) => request,
         };
+
         let patience = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout).0;
         let patience = args.timeout.map_or(patience, |timeout| patience.min(timeout.0));
         let flags = EvidenceFlags {
@@ -145,11 +154,13 @@ impl OneApply<'_> {
             is_for_apply: true,
             skips_hashes: args.no_verify,
         };
+
         let plan =
             plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
         Ok((plan, PlanAge::Fresh))
     }
 
+    /// Checks and prints the plan. If it needs a run, asks for confirmation and performs it.
     async fn check_and_perform(
         self,
         plan: &Document,
@@ -162,11 +173,13 @@ impl OneApply<'_> {
         let warnings = if age == PlanAge::Saved { wanted.warnings.clone() } else { Vec::new() };
         let mut checks = Checks { console, warnings };
         let options = self.check(plan, age, cluster, &mut machines, &mut checks).await;
+
         let checked = machines.checked_hosts().filter(|_| options.is_ok());
         recorder.record(|result| {
             result.add_findings(&checks.warnings);
             result.add_findings(&checked.iter().flat_map(HostSection::diffs).collect::<Vec<_>>());
         });
+
         let shown = plan.as_checked(checks.warnings, checked);
         print(&shown, Format::Text, args.verbose, console)?;
         let options = options?;
@@ -190,12 +203,14 @@ impl OneApply<'_> {
             }
             return Ok(exit);
         }
+
         confirmed.map_or(Ok(()), |confirmed| check_was_confirmed(&shown, confirmed))?;
         confirm(plan, args, console)?;
         Box::pin(self.perform(plan, options, Arc::clone(cluster), machines)).await
     }
 
-    /// All that can be known before the prompt. The plan is printed afterwards, with the warnings.
+    /// Runs the checks that come before the prompt, and returns the run's options. Warnings are collected in `checks`,
+    /// to be printed with the plan.
     async fn check(
         self,
         plan: &Document,
@@ -210,6 +225,7 @@ impl OneApply<'_> {
         if !plan.applyable || !plan.needs_run() {
             return Ok(RunOptions::from(&**plan));
         }
+
         let options = options(self.args, plan)?;
         check_before_first_step(plan, age, cluster, machines, checks).await?;
 
@@ -217,10 +233,11 @@ impl OneApply<'_> {
             let backup = saved_backup(path);
             checks.warnings.push(Box::pin(current_loss(plan, backup, cluster, &*machines)).await);
         }
+
         Ok(options)
     }
 
-    /// Runs a plan that is confirmed, and says how it has ended.
+    /// Runs a confirmed plan, and reports the result.
     async fn perform(
         self,
         plan: &Document,
@@ -232,20 +249,24 @@ impl OneApply<'_> {
         activity::begin("Preparing the first step");
         let disks =
             prepare_recovery(plan, &mut options, &*cluster, &machines, &mut console).await?;
+
         let lock = (args.lock == Lock::Etcd).then_some(args.lock_timeout.0);
         let replace = args.requests.replace.iter().map(|name| name.as_str().into()).collect();
         let flags =
             SessionFlags { lock_timeout: lock, disks, skips_hashes: args.no_verify, replace };
-        // Until now, Ctrl-C ended the program at once.
+
+        // From here on, the run handles Ctrl-C. Before this point, Ctrl-C ends the program at once.
         let interrupts = count_interrupts(console)?;
         let mut progress = ProgressView::new(plan, interrupts.clone(), console);
         progress.pauses = args.pause;
+
         let mut journal = Journal::open(&journal::folder()?, plan)?;
         journal.invocation = console.invocation.for_journal(args.plan.clone());
         let mut access = Access { cluster, machines, lock, journal, interrupts };
 
         recorder.begin_run();
         let end = run_session(plan, options, &flags, &mut access, &mut progress).await;
+
         let say = &mut |line| console.note(line);
         activity::begin("Verifying the cluster");
         let ending = Ending::after(plan, end, !args.no_verify, &access, say).await;
@@ -254,6 +275,7 @@ impl OneApply<'_> {
         {
             console.report(access.journal.shortfall(&format!("But {why}.")).err().as_slice());
         }
+
         conclude(plan, &ending, &progress, &access.machines, args, console)?;
         recorder.record(|result| result.set_ending(plan, &ending, progress.done));
         recorder.end_run(*access.interrupts.borrow() > 1);
@@ -296,12 +318,13 @@ impl Notices for Console {
     }
 }
 
-/// The run's timeouts, and the step to stop after.
+/// Returns the run's timeouts and the step to stop after. Fails if `--until` is beyond the last step.
 fn options(args: &Apply, plan: &Plan) -> Result<RunOptions, Finding> {
     if let Some(until) = args.until.filter(|until| *until > plan.steps.len()) {
         let message = format!("there is no step {until}: the plan has {}", plan.steps.len());
         return Err(Finding::error(code::USAGE, message));
     }
+
     let options = RunOptions::from(plan);
     let step_timeout = args.step_timeout.map_or(options.step_timeout, |time| time.0);
     Ok(RunOptions { step_timeout, timeout: args.timeout.map(|time| time.0), until: args.until })
@@ -312,6 +335,7 @@ fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
     let listen = |kind| signal(kind).map_err(|error| Finding::error("E0002", error));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut others = [listen(SignalKind::terminate())?, listen(SignalKind::hangup())?];
+
     let (count, interrupts) = watch::channel(0);
     tokio::spawn(async move {
         let [terminate, hang_up] = &mut others;
@@ -331,5 +355,6 @@ fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
             }
         }
     });
+
     Ok(interrupts)
 }

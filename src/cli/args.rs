@@ -88,7 +88,7 @@ pub(super) struct Cli {
         hide_short_help = true
     )]
     pub(super) color: ColorChoice,
-    // Every command accepts the next two. Those that explain or ask define them again, and show them.
+    // Every command accepts the next two flags. Commands that use them define them again, to show them in their help.
     /// Explain each step in detail
     #[arg(short, long, global = true, hide = true)]
     verbose: bool,
@@ -186,7 +186,8 @@ fn host_and_port(text: &str) -> Result<String, &'static str> {
 }
 
 impl Command {
-    /// Whether it begins by waiting for etcd or the hosts. `--watch` has its own display.
+    /// Whether the command starts by waiting for etcd or the hosts. `status --watch` has its own display, so it is
+    /// excluded.
     pub(super) const fn reads_cluster(&self) -> bool {
         use Command::{Adopt, Apply, Backup, Ci, Doctor, Observe, Plan, Recover};
         matches!(
@@ -203,7 +204,7 @@ impl Command {
         )
     }
 
-    /// Whether its errors are printed as JSON. Those of `plan` and `show` are text in every format.
+    /// Whether the command prints its errors as JSON. `plan` and `show` print them as text in every format.
     pub(super) fn fails_in_json(&self) -> bool {
         match self {
             Self::Status(args) => args.format == StatusFormat::Json,
@@ -256,11 +257,11 @@ pub(super) enum TextOrJson {
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(super) enum Schema {
     Topology,
-    // The JSON of several files is one plan a line.
+    // The JSON output for several files has one plan per line, so it has the same schema.
     #[value(alias = "fleet")]
     Plan,
     Observation,
-    // Of `apply --format json`.
+    // The output of `apply --format json`.
     Result,
 }
 

@@ -29,7 +29,7 @@ use crate::report::OUTPUT_VERSION;
 use names_and_retention::Names;
 use verify::{Verified, row};
 
-/// What `--format json` prints.
+/// The result of saving a backup, as `--format json` prints it.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Saved {
@@ -63,6 +63,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let live = sources(&cluster, args, wanted.as_ref(), console).await?;
     let (source, endpoint) = backup_source(&live)?;
     let revision = cluster.revision(endpoint).await?;
+
     let name = wanted.as_ref().map(|wanted| wanted.topology.cluster.name.as_str());
     let names = Names::new(name, live.cluster_id);
     let path = unused_path(&folder(args, wanted.as_ref()), |time| match args.dir {
@@ -76,12 +77,14 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     if is_brief && args.keep.is_none() && args.etcdutl.is_none() {
         return print_brief(&path, size, console);
     }
-    // Older backups are deleted only in favour of one that was read back.
+
+    // Verify the new backup before any older one is deleted.
     let file = verify::verify(&path, args.etcdutl.as_deref()).await;
     let file = file.map_err(|problem| match fs::remove_file(&path) {
         Ok(()) => problem.detail("the file was deleted"),
         Err(error) => problem.detail(format!("the file could not be deleted: {error}")),
     })?;
+
     let mut saved = Saved {
         format_version: OUTPUT_VERSION,
         cluster_id: live.cluster_id,
@@ -92,6 +95,7 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
         deleted: Vec::new(),
     };
     let pruned = args.keep.map(|keep| names.prune(&path, keep.into(), &mut saved.deleted));
+
     if is_brief {
         for old in &saved.deleted {
             console.note(format!("`{old}` deleted"));
@@ -100,11 +104,12 @@ async fn save(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     } else {
         print(&saved, args.format, console)?;
     }
+
     pruned.transpose()?;
     Ok(Exit::Done)
 }
 
-/// `backup -`, for a program that uploads its standard input.
+/// Writes the backup to standard output (`backup -`), for example to pipe it into an upload.
 async fn stream(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
     let refused = |reason| {
         Finding::error("E0494", format!("cannot stream the backup: {reason}"))
@@ -114,16 +119,19 @@ async fn stream(args: &Backup, console: Console) -> Result<Exit, Vec<Finding>> {
         return Err(refused("`--keep`, `--etcdutl` and `--format` are for files").into());
     }
     let out = Console::binary_output()?.ok_or_else(|| refused("standard output is a terminal"))?;
+
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
     let live = sources(&cluster, args, wanted.as_ref(), console).await?;
+
     let streaming = cluster.stream_backup(&live, out.into());
     let size = watching_room(streaming, &cluster, &live, console).await?;
     console.note(format!("{} written", Size(size)));
     Ok(Exit::Done)
 }
 
-/// A backup is worth the room that it costs, so it goes on after the warning.
+/// Awaits `backup`, and warns if the source member runs low on space meanwhile. The backup continues after the warning,
+/// because it is worth that space.
 async fn watching_room<T>(
     backup: impl Future<Output = T>,
     cluster: &Cluster,
@@ -134,7 +142,8 @@ async fn watching_room<T>(
     Box::pin(with_warning(backup, cluster.room_runs_out(live), warn)).await
 }
 
-/// The members that a backup may come from. Warns of what it may lack.
+/// Observes the cluster, and keeps only the members that the backup may come from. Warns about data that the backup may
+/// lack.
 async fn sources(
     cluster: &Cluster,
     args: &Backup,
@@ -143,11 +152,13 @@ async fn sources(
 ) -> Result<Observation, Vec<Finding>> {
     let mut live = look(cluster).await?;
     wanted.map(|wanted| wanted.topology.cluster.check_id(&live)).transpose()?;
+
     let data = match args.trust {
         Some(_) => cluster.verify(&live).await.comparison,
         None => cluster.compare(&live).await,
     };
     console.report(data.warning().as_slice());
+
     if let Some(divergence) = data.divergence(&live, args.trust.as_deref())? {
         let evidence = divergence.evidence(&live);
         live = divergence.backup_sources(&live);
@@ -158,24 +169,28 @@ async fn sources(
     } else if let Some(name) = &args.trust {
         live.members.retain(|it| it.name.as_deref() == Some(name) || name.parse() == Ok(it.id));
     }
+
     let (source, _) = backup_source(&live)?;
     if source.health != Health::Healthy {
         let message = format!("the backup may lack the last writes: {source} is {}", source.health);
         console.report(&[Finding::warning("W0470", message)]);
     }
+
     // No backup contains v2 keys.
     let topology = wanted.map(|wanted| &wanted.topology);
     console.report(v2::warning("the backup", &cluster.v2_keys(&live).await, topology).as_slice());
     Ok(live)
 }
 
-/// The folder for the backup. An empty path means the working directory.
+/// Returns the directory for the backup, from the arguments or `policy.backupDir`. An empty path means the working
+/// directory.
 fn folder(args: &Backup, wanted: Option<&Wanted>) -> PathBuf {
     let of_file = || Some(wanted?.folder().join(wanted?.extra_policy.backup_dir.as_ref()?));
     args.dir.clone().or(args.out.clone()).or_else(of_file).unwrap_or_default()
 }
 
-/// File names have a resolution of one second, so a backup right after another waits for the next second.
+/// Returns a backup path that does not exist yet. File names have a resolution of one second, so a backup right after
+/// another waits for the next second.
 async fn unused_path(folder: &Path, name_at: impl Fn(&str) -> String) -> PathBuf {
     loop {
         let path = folder.join(name_at(&now()));
@@ -186,7 +201,7 @@ async fn unused_path(folder: &Path, name_at: impl Fn(&str) -> String) -> PathBuf
     }
 }
 
-/// For `file=$(etcdplan backup DIR)`.
+/// Prints only the path to standard output, so that `file=$(etcdplan backup DIR)` works.
 fn print_brief(path: &Path, size: u64, console: Console) -> Result<Exit, Vec<Finding>> {
     console.note(format!("{} saved", Size(size)));
     console.print(&format!("{}\n", path.display()))

@@ -1,4 +1,4 @@
-//! What a report of a bug needs: the log, and a panic that says how to get it.
+//! Support for bug reports: the debug log, and a panic message that says how to get it.
 
 use std::io::{self, Write as _};
 use std::{env, panic, process};
@@ -14,7 +14,7 @@ use crate::evidence::debug_log;
 
 const PROGRAM: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 
-/// Writes the log to standard error, if the environment asks for it.
+/// Starts the debug log on standard error if `ETCDPLAN_LOG=debug` is set. Fails for any other non-empty value.
 pub(super) fn start_log() -> Result<(), Finding> {
     let Some(level) = env::var_os("ETCDPLAN_LOG").filter(|level| !level.is_empty()) else {
         return Ok(());
@@ -24,16 +24,19 @@ pub(super) fn start_log() -> Result<(), Finding> {
         return Err(Finding::error(code::USAGE, message)
             .help("set `ETCDPLAN_LOG=debug` for a log, or unset the variable"));
     }
+
     let lines = fmt::layer().with_writer(io::stderr).with_timer(Uptime::default());
-    // Only these events have lost their secrets, so those of libraries such as h2 stay out.
+    // Only these events have their secrets removed, so events from libraries such as h2 are excluded.
     let own = Targets::new().with_target("etcdplan::evidence::debug_log", Level::DEBUG);
     let log = tracing_subscriber::registry().with(lines.with_target(false)).with(own);
     // A program that calls `main` may have a subscriber of its own, which then gets the events.
     let _ = tracing::subscriber::set_global_default(log);
+
     debug_log::note(format_args!("{PROGRAM} on {} {}", env::consts::OS, env::consts::ARCH));
     Ok(())
 }
 
+/// Installs a panic hook that says how to report the bug.
 pub(super) fn explain_panics() {
     let print_cause = panic::take_hook();
     panic::set_hook(Box::new(move |panic| {

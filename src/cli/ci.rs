@@ -1,4 +1,4 @@
-//! `etcdplan ci`: what the action's jobs decide and write. Its scripts only fetch and post, in `action/`.
+//! `etcdplan ci`: the decisions and reports of the CI jobs. The scripts in `action/` only fetch and post.
 
 mod forecast;
 mod history;

@@ -47,7 +47,8 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// A client for the command's cluster. It connects only if it must read a certificate from a host.
+    /// Creates a client for the command's cluster. No connection is made yet, unless a certificate must be read from a
+    /// host.
     pub(super) async fn cluster(
         &self,
         wanted: Option<&Wanted>,
@@ -57,6 +58,7 @@ impl Connection {
         let Some(wanted) = wanted.filter(|wanted| wanted.access.is_needed()) else {
             return Cluster::new(settings);
         };
+
         let folder = wanted.folder();
         Box::pin(Gateway::connect(
             &wanted.topology,
@@ -68,8 +70,10 @@ impl Connection {
         .await
     }
 
-    /// [`cluster`](Self::cluster), for a command that takes `--from-host`. A command that `reads_hosts` can go on without a
-    /// client.
+    /// Creates a client like [`cluster`](Self::cluster), but also supports `--from-host`.
+    ///
+    /// A missing tunnel or certificate can be returned as the inner error, because a command that `reads_hosts` can
+    /// continue without a client.
     pub(super) async fn reach(
         &self,
         wanted: Option<&Wanted>,
@@ -86,10 +90,12 @@ impl Connection {
             };
             return Ok((cluster, Route::default()));
         };
+
         let settings = self.merged(None, Self::etcdctl().only_user())?;
         let finding =
             Gateway::discover(host, ssh.settings(), settings, reads_hosts, Arc::new(console));
         let (cluster, route) = Box::pin(finding).await.map_err(Finding::into_error)?;
+
         let file = cluster.as_ref().ok().and_then(|cluster| cluster.settings().cert_file.as_ref());
         if let Some(file) = file.filter(|_| route.access.credentials) {
             console.note(format!(
@@ -97,10 +103,11 @@ impl Connection {
                 file.display()
             ));
         }
+
         Ok((cluster.map_err(Finding::into_error), route))
     }
 
-    /// Whether the file has the key read from a host, and no flag overrides that.
+    /// Whether the client key will be read from a host: the topology file asks for that, and no flag overrides it.
     pub(super) fn reads_key(&self, wanted: &Wanted) -> bool {
         wanted.access.credentials
             && self.settings(Some(wanted)).is_ok_and(|it| needs_credentials(&it))
@@ -113,6 +120,7 @@ impl Connection {
             wanted,
             if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() },
         )?;
+
         if settings.endpoints.is_empty() {
             let help = "pass `-f FILE` or `--endpoints URL`, or set ETCDPLAN_ENDPOINTS";
             return Err(Finding::error(code::USAGE, "no cluster given").help(help));
@@ -120,6 +128,8 @@ impl Connection {
         Ok(settings)
     }
 
+    /// Merges the flags, the topology file and etcdctl's variables, in that order of precedence, and finds the
+    /// password.
     fn merged(&self, wanted: Option<&Wanted>, etcdctl: Self) -> Result<Settings, Finding> {
         let file = wanted.map(Self::from_file).unwrap_or_default();
         let sources = [self.clone(), file, etcdctl];
@@ -127,6 +137,7 @@ impl Connection {
         let gave_https = endpoints.any(|url| url.trim().starts_with("https:"));
         let merged = sources.into_iter().reduce(Self::or).unwrap_or_default();
         let Connect { endpoints, ca_file, cert_file, key_file, user, .. } = merged.references()?;
+
         // A topology file holds no password, so a `:` in its user is part of the name.
         let of_file = wanted.and_then(|wanted| wanted.topology.connect.user.clone());
         let user = of_file.filter(|_| self.user.is_none()).or(user);
@@ -136,6 +147,7 @@ impl Connection {
             None if user.is_some() => password(wanted)?,
             None => None,
         };
+
         let [ca_file, cert_file, key_file] =
             [ca_file, cert_file, key_file].map(|file| file.map(PathBuf::from));
         let password = password.map(Password);
@@ -145,6 +157,7 @@ impl Connection {
             Settings { members, cluster: topology.cluster.id, ..Settings::default() }
         });
         let file = file.unwrap_or_default();
+
         Ok(Settings { endpoints, gave_https, ca_file, cert_file, key_file, user, password, ..file })
     }
 
@@ -160,11 +173,12 @@ impl Connection {
         self.clone().or(etcdctl).references()
     }
 
-    /// Where a host supplies the rest, etcdctl's variables for it do not count.
+    /// Keeps only the user. Used for etcdctl's variables when the endpoints and certificates come from a host.
     fn only_user(self) -> Self {
         Self { user: self.user, ..Self::default() }
     }
 
+    /// Converts to a `connect` section without the password. Fails if an endpoint is invalid.
     fn references(&self) -> Result<Connect, Finding> {
         let has_tls = self.cacert.is_some() || self.cert.is_some();
         let endpoints: Urls = self.endpoints.iter().map(|url| endpoint(url, has_tls)).collect();
@@ -172,6 +186,7 @@ impl Connection {
             let finding = Finding::error(code::USAGE, format!("invalid endpoint{problem}"));
             return Err(finding.help("write it as `https://10.0.4.11:2379`"));
         }
+
         let name = |user: &String| user.split(':').next().unwrap_or_default().to_owned();
         Ok(Connect {
             endpoints,
@@ -183,7 +198,8 @@ impl Connection {
         })
     }
 
-    /// What the topology file says. Its paths are relative to it.
+    /// Returns the topology file's connection settings, with paths resolved against its directory. The endpoints
+    /// default to the members' client URLs.
     fn from_file(wanted: &Wanted) -> Self {
         let Connect { endpoints, ca_file, cert_file, key_file, user, .. } =
             &wanted.topology.connect;
@@ -194,6 +210,7 @@ impl Connection {
         let members = members.filter(|url| !url.is_socket());
         let endpoints: Vec<_> =
             if endpoints.is_empty() { members.collect() } else { endpoints.iter().collect() };
+
         Self {
             endpoints: endpoints.into_iter().map(ToString::to_string).collect(),
             cacert: path(ca_file),
@@ -203,7 +220,7 @@ impl Connection {
         }
     }
 
-    /// What `etcdctl` would use.
+    /// Reads the connection settings from the `ETCDCTL_*` environment variables.
     fn etcdctl() -> Self {
         let endpoints = variable("ETCDCTL_ENDPOINTS").unwrap_or_default();
         Self {
@@ -241,11 +258,13 @@ fn password(wanted: Option<&Wanted>) -> Result<Option<String>, Finding> {
     if let Some(password) = variable("ETCDPLAN_PASSWORD") {
         return Ok(Some(password));
     }
+
     let named = wanted.and_then(|wanted| {
         Some(wanted.folder().join(wanted.topology.connect.password_file.as_ref()?))
     });
     let Some(path) = named else { return Ok(variable("ETCDCTL_PASSWORD")) };
     let text = file::text(&path)?;
+
     // Editors add a final newline. A file with several lines is some other secret, and must not be sent.
     let password = text.trim_end_matches(['\r', '\n']);
     if password.contains(char::is_control) {

@@ -26,19 +26,21 @@ use crate::report::{diagnostics, without_repeats};
 /// Whether a write has found standard output closed.
 static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
+/// Prints output and asks questions, as the terminal and the output flags allow.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Console {
     /// Whether an operator can answer prompts.
     pub(super) can_ask: bool,
-    /// Whether a line can be drawn again.
+    /// Whether a progress line can be redrawn in place.
     pub(super) can_redraw: bool,
     /// Whether to print only the result and errors.
     pub(super) is_quiet: bool,
     /// Whether findings are printed as JSON.
     pub(super) reports_json: bool,
-    /// If there is one, it gets all findings too, and standard output is left to it if it is printed.
+    /// The result document, if any, which also receives every reported finding. If it will be printed, all other output
+    /// goes to standard error.
     pub(super) final_result: Option<&'static dyn FinalResult>,
-    /// Makes the commands in a help ready to be pasted.
+    /// The command line, used to complete the commands in hints so that they can be pasted.
     pub(super) invocation: &'static Invocation,
 }
 
@@ -70,6 +72,7 @@ impl Console {
             write_stderr(document);
             return Ok(Exit::Done);
         }
+
         let mut stdout = anstream::stdout().lock();
         match around_output(|| stdout.write_all(document.as_bytes()).and_then(|()| stdout.flush()))
         {
@@ -85,7 +88,7 @@ impl Console {
         }
     }
 
-    /// Standard output, for a result that is not text. `None`: it is a terminal.
+    /// Returns standard output as a file for binary data, or `None` if it is a terminal.
     pub(super) fn binary_output() -> Result<Option<File>, Finding> {
         let stdout = io::stdout().as_fd().try_clone_to_owned();
         let stdout = stdout
@@ -115,7 +118,8 @@ impl Console {
         write_stderr(&format!("{}\n", paint(&line.into())));
     }
 
-    /// Like [`note`](Self::note), unless a program reads standard error, and expects a failure there as one JSON document.
+    /// Prints a preliminary result like [`note`](Self::note). Prints nothing if a program reads standard error and
+    /// expects one JSON document there.
     pub(super) fn early_result(self, line: impl Into<Text>) {
         if !self.reports_json || io::stderr().is_terminal() {
             self.note(line);
@@ -147,25 +151,26 @@ impl Console {
         Exit::after(findings)
     }
 
-    /// Findings as text, for the width of the terminal.
+    /// Renders findings as text for the terminal's width, without duplicates and with their commands completed.
     pub(super) fn drawn(self, findings: &[Finding]) -> String {
         let mut findings = without_repeats(findings);
         self.invocation.complete(&mut findings);
         findings.iter().map(|finding| diagnostic::draw(finding, columns().min(WIDTH))).collect()
     }
 
-    /// Whether all results so far had a reader.
+    /// Whether standard output is still being read: no write has failed with a broken pipe.
     pub(super) fn has_reader() -> bool {
         !IS_CLOSED.load(Ordering::Relaxed)
     }
 
-    /// Makes the next result replace what the terminal shows.
+    /// Clears the terminal, so that the next result replaces the previous one.
     pub(super) fn clear_screen() {
         // If this fails, printing that result fails too.
         let _ = io::stdout().write_all(b"\x1b[H\x1b[J");
     }
 
-    /// Asks a question. `None`: the input has ended, or cannot be read.
+    /// Asks a question, and returns the trimmed answer. Returns `None` if prompts are disabled, or the input has ended
+    /// or cannot be read.
     pub(super) fn ask(self, question: impl Into<Text>) -> Option<String> {
         let mut answer = String::new();
         let length = self.prompt(&question.into(), || io::stdin().read_line(&mut answer))?;
@@ -191,7 +196,7 @@ impl Terminal for Console {
     }
 }
 
-/// The operator has answered a prompt with "no", which is no error to report.
+/// Returns the finding for a prompt that the operator declined. `report` prints it as a plain line, not as an error.
 pub(super) fn cancelled() -> Finding {
     Finding::error(CANCELLED, "cancelled: nothing was changed")
 }

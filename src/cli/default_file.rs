@@ -11,16 +11,17 @@ use clap::{Arg, ArgMatches, Command, ValueHint, value_parser};
 
 use crate::base::finding::{Finding, code};
 
-/// The id of the argument.
+/// The clap id of the positional argument that names the topology file.
 pub(super) const ARGUMENT: &str = "topology";
 
 const ABOUT: &str = "Same as -f [default: $ETCDPLAN_FILE, then ./etcdplan.yaml]";
 
-/// With any of these, the operator may mean a different cluster than the default file does.
+/// The arguments that disable the default file, because with them the operator may mean a different cluster.
 const OTHER_TARGETS: [&str; 6] = ["file", "files", "plan", "yes", "endpoints", "from_host"];
 const ETCDCTL_TARGETS: [&str; 3] =
     ["ETCDCTL_ENDPOINTS", "ETCDCTL_ENDPOINT", "ETCDCTL_DISCOVERY_SRV"];
 
+/// Adds the positional `FILE` argument to `plan`, `status` and `doctor`.
 pub(super) fn with_argument(command: Command) -> Command {
     let argument = Arg::new(ARGUMENT).value_name("FILE").value_parser(value_parser!(OsString));
     let argument = argument.value_hint(ValueHint::AnyPath).help_heading(None::<&str>).help(ABOUT);
@@ -34,7 +35,8 @@ pub(super) fn with_argument(command: Command) -> Command {
     }
 }
 
-/// Adds `--file` to a command line. Returns the default file, if it is used.
+/// Adds `--file` to a command line for each positional file, or else for the default file. Returns the default file if
+/// it is used.
 pub(super) fn add_to(
     words: &mut Vec<OsString>,
     parser: Command,
@@ -43,6 +45,7 @@ pub(super) fn add_to(
         return Ok(None);
     };
     let Some((name, given)) = matches.subcommand() else { return Ok(None) };
+
     let arguments = values(given, ARGUMENT);
     // Never echo such an argument: it may be `root:secret` without `--user`.
     let is_no_file =
@@ -52,6 +55,7 @@ pub(super) fn add_to(
             "the only argument is a topology file, in place of `-f`; a URL needs `--endpoints`, and a list of members needs commas",
         ));
     }
+
     let default = (arguments.is_empty() && takes_default(name, given)).then(default).flatten();
     let flags = arguments.into_iter().chain(default.clone());
     let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
@@ -59,6 +63,7 @@ pub(super) fn add_to(
     Ok(default)
 }
 
+/// Whether the command takes a topology file, and no flag or variable rules out the default one.
 fn takes_default(command: &str, given: &ArgMatches) -> bool {
     let takes_file = match command {
         "plan" | "apply" | "validate" | "status" | "observe" | "recover" => true,
@@ -66,6 +71,7 @@ fn takes_default(command: &str, given: &ArgMatches) -> bool {
         "backup" => given.subcommand().is_none(),
         _ => false,
     };
+
     takes_file
         && OTHER_TARGETS.iter().all(|id| values(given, id).is_empty())
         && ETCDCTL_TARGETS
@@ -83,14 +89,15 @@ fn variable(name: &str) -> Option<OsString> {
     env::var_os(name).filter(|value| !value.is_empty())
 }
 
-/// What was typed for an argument. An empty value counts: it may come from an unset variable in a script.
+/// Returns the values given for an argument on the command line. An empty value counts: it may come from an unset
+/// variable in a script.
 fn values(given: &ArgMatches, id: &str) -> Vec<OsString> {
     let raw = given.try_get_raw(id).ok().flatten();
     let typed = raw.filter(|_| given.value_source(id) == Some(ValueSource::CommandLine));
     typed.into_iter().flatten().map(OsString::from).collect()
 }
 
-/// Why a command that lacks its file has not used the default.
+/// Explains why the default file was not used, if there is one and the command line has no `-f`.
 pub(super) fn why_unused(words: &[OsString]) -> Option<&'static str> {
     default().filter(|_| {
         words.iter().all(|word| word != "-f" && !word.as_encoded_bytes().starts_with(b"--file"))

@@ -1,4 +1,4 @@
-//! A finding on a terminal, with the lines of the file that it is about. miette draws it.
+//! Renders a finding for a terminal with miette, including an excerpt of the file that it refers to.
 //!
 //! ```text
 //! Error: unknown field `peerUrls` [E0102]
@@ -23,13 +23,14 @@ use crate::base::finding::{Finding, Location, Severity, code};
 use crate::base::text::{Text, acts, without_userinfo};
 use crate::report::label;
 
-/// A file with a longer line gets no excerpt: it is not hand-written, and miette would print the whole line.
+/// The line length limit for excerpts, in bytes. A file with a longer line gets none: it is not hand-written, and
+/// miette would print the whole line.
 const LONGEST_LINE: usize = 400;
 
 /// A placeholder for a non-breaking space. It is one column wide, and is a private-use character that no text contains.
 const FIXED: &str = "\u{f8fe}";
 
-/// How the names of secret fields and variables end.
+/// The suffixes that mark the name of a field or variable as secret.
 const SECRET_ENDINGS: [&str; 6] = ["password", "pass", "secret", "token", "_key", "credentials"];
 
 /// Draws a finding, for a terminal of this width.
@@ -42,12 +43,14 @@ pub(super) fn draw(finding: &Finding, width: usize) -> String {
     }
     // Other tools look for `Error: `.
     characters.error.replace_range(.., label(finding.severity).trim_end());
+
     // Do not break words: operators copy commands from the help.
     let handler = GraphicalReportHandler::new_themed(GraphicalTheme { characters, styles })
         .with_width(width)
         .with_break_words(false)
         .with_word_separator(WordSeparator::AsciiSpace)
         .with_word_splitter(WordSplitter::NoHyphenation);
+
     let mut text = String::new();
     let drawn = Drawn { finding, source: source(&finding.at) };
     // Writing to a `String` cannot fail.
@@ -55,7 +58,7 @@ pub(super) fn draw(finding: &Finding, width: usize) -> String {
     format!("{}\n\n", text.trim().replace(FIXED, " "))
 }
 
-/// Operators copy a command, so no line break may come inside one.
+/// Makes the spaces between backticks non-breaking, so that a command in a hint stays on one line and can be copied.
 fn unbroken(help: &Text) -> String {
     let parts = help.as_str().split('`').zip([false, true].into_iter().cycle());
     let parts = parts.map(|(part, is_code)| part.replace(' ', if is_code { FIXED } else { " " }));
@@ -74,6 +77,7 @@ pub(super) fn usage(error: &clap::Error) -> Finding {
         }
         other => other,
     };
+
     let help = paragraphs.flat_map(str::lines).map(str::trim);
     // A mistyped flag is not meant as a value.
     let help = help.filter(|line| !line.starts_with("tip: to pass "));
@@ -82,6 +86,7 @@ pub(super) fn usage(error: &clap::Error) -> Finding {
     help.fold(finding, Finding::help)
 }
 
+/// Adapts a finding to miette's `Diagnostic` trait.
 #[derive(Debug)]
 struct Drawn<'f> {
     finding: &'f Finding,
@@ -89,21 +94,23 @@ struct Drawn<'f> {
 }
 
 impl Drawn<'_> {
-    /// Whether a place is in the excerpt. With `extends`, a finding may also point into a second file.
+    /// Whether a location is in the excerpt's file. With `extends`, a finding may also point into a second file.
     fn shows(&self, at: &Location) -> bool {
         self.source.is_some() && self.finding.at.first().is_some_and(|first| first.file == at.file)
     }
 }
 
-/// The message and its evidence. miette draws a line beside the evidence.
+/// Writes the message, the code and the details. miette draws a vertical line beside the details.
 impl Display for Drawn<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Finding { code, message, details, at, .. } = self.finding;
         write!(f, "{}  [{code}]", message.as_str())?;
+
         for at in at.iter().filter(|at| !self.shows(at)) {
             let place = Text::from(format!("{}:{}:{}", at.file, at.line, at.column));
             write!(f, "\n{}", place.as_str())?;
         }
+
         details.iter().try_for_each(|line| {
             let is_diff = matches!(line.words().next(), Some("+" | "-"));
             if is_diff || line.as_verbatim().is_some() {
@@ -133,12 +140,14 @@ impl Diagnostic for Drawn<'_> {
     }
 }
 
-/// The file that a finding points into. Control characters become spaces, which keeps the byte offsets.
+/// Returns the file to excerpt, unless it has very long lines or may contain a secret. Control characters become
+/// spaces, which keeps the byte offsets.
 fn source(places: &[Location]) -> Option<NamedSource<String>> {
     let Location { file, text, .. } = places.first()?;
     if text.is_empty() || text.lines().any(|line| line.len() > LONGEST_LINE || has_secret(line)) {
         return None;
     }
+
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
         if acts(character) && character != '\n' {

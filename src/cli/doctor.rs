@@ -1,4 +1,4 @@
-//! `etcdplan doctor`: why a member is down, why a cluster is slow, and what fills it.
+//! `etcdplan doctor`: why a member is down, why a cluster is slow, and what uses its space.
 
 use std::path::Path;
 use std::time::Duration;
@@ -38,29 +38,34 @@ pub(super) fn run(args: &Doctor, console: Console) -> Result<Exit, Vec<Finding>>
         Some(path) => of_backup(path).map_err(Finding::into_error)?,
         None => block_on(Box::pin(of_cluster(args, console)))?,
     };
+
     if args.format != DoctorFormat::Json {
         console.invocation.complete(&mut checkup.findings);
         console.invocation.complete(&mut checkup.warnings);
     }
+
     let depth = if args.verbose { Depth::Verbose } else { Depth::Normal };
     match args.format {
         DoctorFormat::Text => console.print(&checkup.text(depth))?,
         DoctorFormat::Json => console.print_json(&json::write(&checkup))?,
         DoctorFormat::Html => console.print(&checkup.html())?,
     };
+
     if let Some(why) = checkup.unanswered {
-        // For people, the causes have taken the place of these findings.
+        // The text and HTML reports already show the causes, so only JSON output repeats these findings.
         return if args.format == DoctorFormat::Json { Err(why) } else { Ok(Exit::after(&why)) };
     }
     Ok(if checkup.findings.is_empty() { Exit::Done } else { Exit::Refused })
 }
 
+/// Diagnoses a live cluster. If no member answers and the hosts may be read, diagnoses it from the hosts alone.
 async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Finding>> {
     let (login, connection) = (&args.login, &args.cluster.connection);
     let wanted = args.cluster.file.as_deref().map(|path| hosts::topology_with_login(path, login));
     let wanted = wanted.transpose()?;
     let wanted = wanted.as_ref();
-    // Where sudo is used anyway, the hosts are read without the flag.
+
+    // If the connection already needs sudo on a host, read the hosts even without `--hosts`.
     let reads_hosts = login.hosts
         || login.ssh.host().is_some()
         || wanted.is_some_and(|it| connection.reads_key(it));
@@ -68,11 +73,13 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     let endpoints = &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
     let source = HostSource { login, wanted, route, endpoints, skips_unlisted: false, console };
     let source = reads_hosts.then_some(source);
+
     let name = wanted.map(|wanted| wanted.topology.cluster.name.as_str()).or(login.ssh.host());
     let measuring = async {
         let cluster = cluster.as_ref().map_err(Clone::clone)?;
         Box::pin(measure(args, cluster, wanted, source, console)).await
     };
+
     match (measuring.await, source) {
         (Err(why), Some(source)) if why.iter().all(hosts::may_be_outage) => {
             if let Some(first) = why.first() {
@@ -81,16 +88,19 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
                     first.message.as_str()
                 ));
             }
+
             let examined = source.examine(None).await?;
             let apply = unfinished::on_hosts(wanted, &examined);
             let (mut verdict, evidence) =
                 (examined.verdict(&Evidence::default()), examined.evidence);
             let file = Some(&examined.topology);
             verdict.risks.extend(large_wal(&evidence, &Examination::default(), file));
+
             let is_seen = evidence.reports.iter().any(|report| report.last_start.is_some());
             if !is_seen || !(verdict.has_a_cause || apply.exists()) {
                 return Err(unfinished::explain(why, wanted));
             }
+
             apply.overrule(&mut verdict);
             let mut checkup = Checkup::of_hosts(name.unwrap_or("etcd"), why, evidence, verdict);
             checkup.add_unfinished(&apply);
@@ -100,6 +110,7 @@ async fn of_cluster(args: &Doctor, console: Console) -> Result<Checkup, Vec<Find
     }
 }
 
+/// Measures a cluster for the length of `--window`, reads its keys and any hosts, and builds the report.
 async fn measure(
     args: &Doctor,
     cluster: &Cluster,
@@ -109,6 +120,7 @@ async fn measure(
 ) -> Result<Checkup, Vec<Finding>> {
     let topology = wanted.map(|wanted| &wanted.topology);
     let named = topology.map(|topology| &topology.cluster);
+
     let mut told = None;
     let tell = &mut |live: &Observation| {
         let is_meant = named.is_none_or(|named| named.check_id(live).is_ok());
@@ -120,10 +132,12 @@ async fn measure(
             told = verdict;
         }
     };
+
     let before = match observe(cluster, Duration::ZERO, tell).await {
         Ok(live) => live,
         Err(why) => return Err(explain_silence(why, topology, cluster).await),
     };
+
     if let Some(Err(other)) = named.map(|named| named.check_id(&before)) {
         let hosts =
             OptionFuture::from(source.map(|it| Box::pin(it.examine(None)))).await.transpose()?;
@@ -134,15 +148,17 @@ async fn measure(
             return Err(other.into());
         }
     }
+
     activity::begin("Measuring the members");
     let read_hosts = async |live| OptionFuture::from(source.map(|it| it.examine(Some(live)))).await;
-    // The probes would disturb the measurements, which matter less in an outage than a quick answer.
+    // Probing the hosts disturbs the measurements, so do both at once only in an outage, where speed matters more.
     let is_well = before.members.iter().all(|member| member.health == Health::Healthy);
     let meanwhile = OptionFuture::from((!is_well).then(|| Box::pin(read_hosts(&before))));
     let (mut seen, on_hosts) =
         join(cluster.examine(&before, topology, args.window), meanwhile).await;
 
-    // A member may have failed in the window. One that was down before has had its time to start.
+    // Observe again, because a member may have failed during the window. One that was already down gets no more time to
+    // start.
     let began = Instant::now();
     let already = if is_well { Duration::ZERO } else { START };
     let live = observe(cluster, already, tell).await.map_err(|findings| {
@@ -150,6 +166,7 @@ async fn measure(
         findings.into_iter().map(|finding| finding.detail(earlier)).collect::<Vec<_>>()
     })?;
     let mut status = assess(cluster, &live, began.elapsed(), topology, false).await;
+
     let serving = |live: &Observation| -> Vec<_> {
         live.members.iter().map(|it| (it.id, it.health == Health::Healthy)).collect()
     };
@@ -158,11 +175,13 @@ async fn measure(
         None => Box::pin(read_hosts(&live)).await.transpose()?,
     };
     let on_hosts = on_hosts.map(|examined| (examined.verdict(&status.evidence()), examined));
+
     let is_outage = on_hosts.as_ref().is_some_and(|(verdict, _)| !verdict.explained.is_empty());
     if !is_outage {
         status.add_problems_before_window(&before);
     }
     judge_certificates(&mut status, &seen);
+
     // The snapshot comes after the window, because it loads a disk and the network.
     let keys = match reason_to_skip_keys(args, is_outage) {
         Some(reason) => Err(reason.into()),
@@ -179,6 +198,7 @@ async fn measure(
         }
     }
     name_unchecked(&status, &mut seen);
+
     let name = named.map(|named| named.name.as_str());
     let sites = on_hosts.as_ref().map(|(_, it)| it.evidence.sites()).unwrap_or_default();
     let apply = unfinished::in_cluster(wanted, &status, sites, cluster).await;
@@ -191,18 +211,22 @@ async fn measure(
         checkup.add_unfinished(&apply);
         return Ok(checkup);
     };
+
     apply.overrule(&mut verdict);
     add_setting_problems(&mut seen, &examined.evidence, topology);
     verdict.risks.extend(large_wal(&examined.evidence, &seen, topology));
     let is_compared =
         |name: &str| seen.members.iter().all(|it| it.settings.shared.contains_key(name));
     verdict.risks.extend(client_setting_notes(&live, &examined.evidence.sites(), is_compared));
-    // A script that has never asked for the hosts keeps its exit code while all members serve one cluster.
+
+    // Without `--hosts`, host problems are only warnings, so that they do not change a script's exit code. The
+    // exception is members that never formed one cluster.
     for risk in &mut verdict.risks {
         if !args.login.hosts && risk.code != NEVER_CLUSTERED {
             risk.severity = Severity::Warning;
         }
     }
+
     status.explain(&verdict, Severity::Error);
     status.defer_to(&apply);
     let checkup = Checkup::of_cluster(name, &status, seen, &verdict.explained);
@@ -222,7 +246,8 @@ fn reason_to_skip_keys(args: &Doctor, is_outage: bool) -> Option<&'static str> {
     }
 }
 
-/// The member whose clock is furthest ahead is the first to reject a certificate.
+/// Checks the certificates against the member clock that is furthest ahead, because that member is the first to reject
+/// an expired one.
 fn judge_certificates(status: &mut Status, seen: &Examination) {
     let ahead = seen.clocks().map(|(_, seconds)| seconds).max();
     if let Some((own, ahead)) = seconds(&status.live.observed_at).zip(ahead) {
@@ -230,6 +255,7 @@ fn judge_certificates(status: &mut Status, seen: &Examination) {
     }
 }
 
+/// Observes the cluster. On failure, also reports the endpoints whose connections hang.
 async fn observe(
     cluster: &Cluster,
     already: Duration,
@@ -243,11 +269,13 @@ async fn observe(
     Err(findings.into_iter().chain(unserved_connections(&hanging)).collect())
 }
 
-/// Reads a snapshot into a file without a name, and counts its keys. The error says why that was not possible.
+/// Downloads a snapshot into an unlinked temporary file, and measures its keys. The error says why that was not
+/// possible.
 async fn read_keys(cluster: &Cluster, live: &Observation) -> Result<Keyspace, Text> {
     let (member, endpoint) = backup_source(live).map_err(|_| "no voter answers")?;
     let size = member.db_size.ok_or("the size of the database is not known")?;
     let mut copy = File::from_std(unlinked_file(size).map_err(|why| in_one_line(&why))?);
+
     let reading = progress(format!("Reading a snapshot of {}", Text::from(member).as_str()), size);
     let received = tokio::select! {
         biased;
@@ -257,12 +285,14 @@ async fn read_keys(cluster: &Cluster, live: &Observation) -> Result<Keyspace, Te
         }
     };
     received.map_err(|error| with_needed_role(&error.to_string()))?;
+
     let keys =
         read_keyspace(&copy.into_std().await, progress("Counting its keys".to_owned(), size));
     let keys = keys.map_err(|error| format!("the snapshot of {member} cannot be read: {error}"))?;
     Ok(Keyspace { source: member.into(), ..keys })
 }
 
+/// Records the certificate and data checks that were skipped, with the reason for each.
 fn name_unchecked(status: &Status, seen: &mut Examination) {
     for url in &status.certificates.unreached {
         seen.skip_as_usual(
@@ -279,6 +309,7 @@ fn name_unchecked(status: &Status, seen: &mut Examination) {
     }
 }
 
+/// Reports the space usage and the alarms in a backup file.
 fn of_backup(path: &Path) -> Result<Checkup, Finding> {
     let (file, name) = (UnpackedBackup::open(path)?, path.display().to_string());
     file.read()?;
@@ -286,6 +317,7 @@ fn of_backup(path: &Path) -> Result<Checkup, Finding> {
     let counting = progress("Counting the keys".to_owned(), contents.facts.size);
     let keys =
         Keyspace { source: (&name).into(), ..file.scan(|file| read_keyspace(file, counting))? };
+
     let mut seen = Examination::default();
     seen.set_keyspace(keys);
     seen.skip("speed, health, certificates and the quota", "a backup does not show them");

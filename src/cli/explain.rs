@@ -10,7 +10,7 @@ use crate::cli::Exit;
 use crate::cli::args::TextOrJson;
 use crate::cli::console::{Console, paint};
 
-/// One heading per code: `## E0310 Quorum would be lost`.
+/// The explanations of all codes, with one heading per code: `## E0310 Quorum would be lost`.
 const PAGES: &str = include_str!("../base/errors.md");
 
 pub(super) fn run(
@@ -23,10 +23,12 @@ pub(super) fn run(
     } else {
         codes.iter().map(|code| find(code)).collect::<Result<_, _>>()?
     };
+
     if format == TextOrJson::Json {
         let codes: Value = shown.into_iter().map(as_json).collect();
         return console.print_json(&format!("{:#}\n", json!({ "codes": codes })));
     }
+
     let text = shown.join("\n");
     let lines = text.trim_end().lines().map(|line| paint(&Text::from(line)) + "\n");
     console.print(&lines.collect::<String>())
@@ -38,6 +40,7 @@ fn find(asked: &str) -> Result<&'static str, Finding> {
     let bare = asked.trim_matches(|c: char| !c.is_alphanumeric());
     let letter = if bare.starts_with('W') { 'W' } else { 'E' };
     let code = format!("{letter}{:0>4}", bare.trim_start_matches(letter));
+
     let page = |start: &str| pages().find(|page| page.starts_with(start) && !start.is_empty());
     page(&asked).or_else(|| page(&code)).ok_or_else(|| {
         let codes = pages().filter_map(|page| page.split(' ').next());
@@ -49,7 +52,7 @@ fn find(asked: &str) -> Result<&'static str, Finding> {
     })
 }
 
-/// A page, or its heading alone.
+/// Converts a code's page, or only its heading, to a JSON object.
 fn as_json(page: &str) -> Value {
     let (heading, text) = page.split_once('\n').unwrap_or((page, ""));
     let (code, title) = heading.split_once(' ').unwrap_or_default();

@@ -31,14 +31,14 @@ pub(super) use write::{read_back, replace, save};
 /// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
 const LARGEST: u64 = 64 << 20;
 
-/// A topology file, read and valid.
+/// A topology file that has been loaded and validated.
 #[derive(Clone, Debug)]
 pub(super) struct Wanted {
     /// The file, and its digest.
     pub(super) source: Source,
     /// The digest of the file's text. Plans of earlier releases store this digest even if the file holds secrets.
     text_digest: String,
-    /// Its contents, without the values that look secret.
+    /// The file's topology, with values that look secret withheld.
     pub(super) topology: Topology,
     /// The driver as the file has it. In `topology`, the ssh flags may have overridden it.
     pub(super) own_driver: Driver,
@@ -50,7 +50,8 @@ pub(super) struct Wanted {
 }
 
 impl Wanted {
-    /// The base of the file's relative paths. It is absolute, because programs may run in another folder.
+    /// Returns the directory that the file's relative paths start from. It is absolute, because programs may run in a
+    /// different directory.
     pub(super) fn folder(&self) -> PathBuf {
         let file = absolute(&self.source.file).unwrap_or_default();
         file.parent().map(Path::to_owned).unwrap_or_default()
@@ -75,12 +76,12 @@ impl Wanted {
         }
     }
 
-    /// A command makes these once, because they keep its logins.
+    /// Creates the driver for this file's hosts. A command should reuse the result, because it keeps the ssh logins.
     pub(super) fn machines(&self, console: Console) -> Result<Machines, Finding> {
         self.machines_of(&self.topology, console)
     }
 
-    /// The same for a changed copy of the topology.
+    /// Creates the driver for a modified copy of the topology, with this file's secrets and ssh access.
     pub(super) fn machines_of(
         &self,
         topology: &Topology,
@@ -101,6 +102,7 @@ impl Wanted {
         let shared = extended.paths.iter();
         let shared =
             shared.map(|path| format!("this includes what it inherits from `{}`", path.display()));
+
         // The file was valid when the plan was made, so an error is a change too.
         let is_same = |now: &Self| [&now.source.sha256, &now.text_digest].contains(&&source.sha256);
         let changed = now.as_ref().filter(|now| !now.as_ref().is_ok_and(is_same)).map(|_| {
@@ -109,6 +111,7 @@ impl Wanted {
                 .details(shared.clone())
                 .help("to apply the file as it is now, plan again with the same flags")
         });
+
         let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();
         if let Some(name) = secret_values::first_withheld(&secrets.reveal_all(&topology)) {
             let message =
@@ -117,6 +120,7 @@ impl Wanted {
                 .details(shared)
                 .help("put the plan's topology file at that path: only its secrets are read"));
         }
+
         // A saved plan has these among its requirements.
         let (extra_policy, hooks) = Default::default();
         let (text_digest, warnings) = (source.sha256.clone(), Vec::from_iter(changed));
@@ -135,11 +139,11 @@ impl Wanted {
     }
 }
 
-/// A journal of any release.
+/// The parsed lines of a journal, which any release may have written.
 #[derive(Default)]
 pub(super) struct Journal {
     pub(super) lines: Vec<ShownLine>,
-    /// The numbers of the other lines, counted from 1.
+    /// The numbers of the lines that could not be parsed, counted from 1.
     pub(super) unreadable: Vec<usize>,
 }
 
@@ -151,7 +155,8 @@ pub(super) struct ExtendedFiles {
 }
 
 impl SharedFiles for ExtendedFiles {
-    /// The name comes from an untrusted file, so it never means standard input or another descriptor.
+    /// Reads up to `limit` bytes of an extended file. The name comes from an untrusted file, so it never means standard
+    /// input or another descriptor.
     fn read(&mut self, path: &Path, limit: usize) -> Result<Vec<u8>, Finding> {
         self.paths.push(path.to_owned());
         let help = "name a regular file, by its path from the file that has `extends`";
@@ -175,7 +180,7 @@ pub(super) fn parse_topology(file: &str, bytes: &[u8]) -> Result<Wanted, Vec<Fin
     Ok(parse_contents(file, bytes, &mut ExtendedFiles::default())?.cluster(file)?)
 }
 
-/// Reads a topology file that may be a shared one.
+/// Reads a topology file, which may describe a cluster or only hold shared values for `extends`.
 pub(super) fn contents(
     path: &Path,
     extended: &mut ExtendedFiles,
@@ -194,22 +199,26 @@ fn parse_contents(
             .help(format!("show it, or apply it: `etcdplan show {plan}`, `etcdplan apply {plan}`"))
             .into());
     }
+
     let TopologyFile { mut topology, extra_policy, hooks, access, warnings } =
         match topology::load_file(file, bytes, extended)? {
             Contents::Cluster(cluster) => cluster,
             Contents::Shared { warnings } => return Ok(Contents::Shared { warnings }),
         };
+
     let (secrets, text_digest) = (Secrets::withhold(&mut topology), sha256(bytes));
     secrets.values().for_each(|secret| debug_log::hide(secret));
+
     // The digest of a file with secrets could be used to verify guesses of those secrets.
     let sha256 = match secret_values::first_withheld(&topology) {
-        // Several files count by their result, which also leaves out a secret that is overridden.
+        // With `extends`, hash the merged result. That also leaves out any secret that is overridden.
         _ if !extended.paths.is_empty() => {
             sha256(json::write(&(&topology, &extra_policy, &hooks)).as_bytes())
         }
         Some(_) => sha256(json::write(&topology).as_bytes()),
         None => text_digest.clone(),
     };
+
     Ok(Contents::Cluster(Wanted {
         source: Source { file: file.to_owned(), sha256 },
         text_digest,
@@ -268,7 +277,7 @@ fn read_plan<T>(
 ) -> Result<T, Vec<Finding>> {
     let about = |finding: Finding| finding.detail(path.display());
     parse(&text(path)?).map_err(|mut findings| {
-        // Only this finding supposes that the path names a topology file.
+        // Only this finding's hints assume that the path names a topology file.
         if let [only] = findings.as_slice()
             && only.code == NOT_A_PLAN
         {
@@ -289,6 +298,7 @@ pub(super) fn journal(path: &Path) -> Result<Journal, Finding> {
             None => journal.unreadable.push(number),
         }
     }
+
     if journal.lines.is_empty() {
         return Err(unreadable(path, &"it has no journal entry"));
     }
@@ -310,6 +320,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, Finding> {
     } else {
         open(path)?.take(LARGEST + 1).read_to_end(&mut bytes)
     };
+
     match read {
         Ok(_) if u64::try_from(bytes.len()).is_ok_and(|length| length > LARGEST) => {
             Err(unreadable(path, &"it is larger than 64 MiB"))
@@ -319,6 +330,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, Finding> {
     }
 }
 
+/// Whether the path is a regular file, as opposed to a pipe or an inherited file descriptor.
 pub(super) fn can_be_read_again(path: &Path) -> bool {
     path.is_file() && !is_descriptor(path)
 }
@@ -335,6 +347,7 @@ fn open(path: &Path) -> Result<File, Finding> {
     if path.is_dir() {
         return Err(unreadable(path, &"it is a directory"));
     }
+
     let is_regular = path.metadata().map_err(|error| unreadable(path, &error))?.is_file();
     let file = path.canonicalize().unwrap_or_default();
     let folder = path.with_file_name(".").canonicalize();
@@ -345,6 +358,7 @@ fn open(path: &Path) -> Result<File, Finding> {
             "if it is a link, name the link's target; to read a program's output, pass `-`",
         ));
     }
+
     File::open(&file).map_err(|error| unreadable(path, &error))
 }
 

@@ -26,21 +26,23 @@ use order::Order;
 /// How many clusters are contacted concurrently.
 const AT_ONCE: usize = 16;
 
-/// The files in the order given, and by name within a folder.
+/// The topology files of a command, in the order of its arguments and by name within a directory, unless an order file
+/// sorts them.
 pub(super) struct Fleet {
     pub(super) files: Vec<FleetFile>,
-    /// Names the folders that were not searched.
+    /// The warning that lists the directories that were not searched.
     pub(super) skipped_folders: Option<Finding>,
     pub(super) order: Option<Order>,
     is_recursive: bool,
 }
 
+/// One topology file, with its contents or the errors from reading it.
 pub(super) struct FleetFile {
     pub(super) path: PathBuf,
     pub(super) contents: Result<Contents<Wanted>, Vec<Finding>>,
     /// The [`resolved`] path.
     pub(super) real_path: PathBuf,
-    /// The resolved paths of the files that it inherits from, including one that could not be read.
+    /// The resolved paths of the files that this one extends, including any that could not be read.
     extended: Vec<PathBuf>,
 }
 
@@ -51,7 +53,7 @@ pub(super) struct Duplicates<'f> {
 }
 
 impl Fleet {
-    /// Reads the files in `paths`, and those in its folders.
+    /// Reads the files in `paths`, and the YAML files in any directories among them.
     pub(super) fn read(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let listing = folders::list(paths, is_recursive)?;
         let files: Vec<_> = listing.files.iter().map(|path| FleetFile::read(path)).collect();
@@ -59,7 +61,7 @@ impl Fleet {
         Ok(Self { skipped_folders: listing.warning(&read), files, order: None, is_recursive })
     }
 
-    /// The same for a change, so a file that violates its `policy` is invalid.
+    /// Reads the files like `read`, but treats a file that violates its own `policy` as invalid, as a change requires.
     pub(super) fn for_change(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::read(paths, is_recursive)?;
         for file in &mut fleet.files {
@@ -70,7 +72,8 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// The same, in the order that the repository has written, if there is one.
+    /// Reads the files like `for_change`, and sorts them by the repository's order file if there is one. With several
+    /// clusters, fails if that order omits one.
     pub(super) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::for_change(paths, is_recursive)?;
         let order = paths.first().map(|path| Order::find(path)).transpose()?.flatten();
@@ -82,7 +85,7 @@ impl Fleet {
         Ok(Self { order, ..fleet })
     }
 
-    /// Without a written order, one folder does not say which of its subfolders comes first.
+    /// Fails if the only path given has clusters in several directories, and no order file says which comes first.
     pub(super) fn check_order_is_known(&self, paths: &[PathBuf]) -> Result<(), Finding> {
         let folders: BTreeSet<_> = self.clusters().into_iter().map(|it| it.path.parent()).collect();
         match paths {
@@ -91,8 +94,8 @@ impl Fleet {
         }
     }
 
-    /// Warns if only their names put two `changing` clusters in order. A line of a written order is a choice, unless it
-    /// has every cluster.
+    /// Returns a warning if two `changing` clusters are ordered only by their names. Clusters that share a line of an
+    /// order file count as deliberately ordered, unless that line covers every cluster.
     pub(super) fn order_warning(
         &self,
         paths: &[PathBuf],
@@ -107,12 +110,13 @@ impl Fleet {
         (!is_chosen && places(changing) < changing.len()).then_some(order::BY_NAME)
     }
 
-    /// Whether it has the file with this [`resolved`] path.
+    /// Whether the fleet includes the file with this [`resolved`] path.
     pub(super) fn has(&self, path: &Path) -> bool {
         self.files.iter().any(|file| file.real_path == path)
     }
 
-    /// The files that are not shared. An invalid file may be a cluster's, so it is among them.
+    /// Returns the files that describe clusters. An invalid file may describe one, so it is included unless a file that
+    /// extends it reports its errors.
     pub(super) fn clusters(&self) -> Vec<&FleetFile> {
         let is_cluster = |file: &&FleetFile| match file.contents {
             Ok(Contents::Cluster(_)) => true,
@@ -122,7 +126,8 @@ impl Fleet {
         self.files.iter().filter(is_cluster).collect()
     }
 
-    /// Like [`Self::clusters`], but a command that finds no cluster must not look successful.
+    /// Returns [`Self::clusters`], or an error if there are only shared files. A command that finds no cluster must not
+    /// look successful.
     pub(super) fn at_least_one_cluster(&self) -> Result<Vec<&FleetFile>, Finding> {
         let clusters = self.clusters();
         match self.files.first().filter(|_| clusters.is_empty()) {
@@ -131,7 +136,8 @@ impl Fleet {
         }
     }
 
-    /// Says what was left out. A shared file that no file extends may be an unfinished file of a cluster.
+    /// Reports the skipped directories, and the shared files that no file extends: such a file may be an unfinished
+    /// cluster file.
     pub(super) fn name_skipped(&self, console: Console) {
         console.report(self.skipped_folders.as_slice());
         for file in &self.files {
@@ -146,7 +152,8 @@ impl Fleet {
         }
     }
 
-    /// Compares all files, with what was observed for some of them.
+    /// Collects the cluster identity of each valid file, to detect duplicates. An observation, where given, adds to its
+    /// file's identity.
     pub(super) fn duplicates(&self, observed: &[(&FleetFile, &Observation)]) -> Duplicates<'_> {
         let mut identities = Vec::new();
         for file in &self.files {
@@ -160,8 +167,8 @@ impl Fleet {
         Duplicates { identities, refuses: self.is_recursive }
     }
 
-    /// Whether a file that extends this one fails too, and so reports the errors. In a cycle, no file does that for
-    /// another.
+    /// Whether another invalid file extends `file`, and so already reports its errors. Files that extend each other
+    /// both report their own.
     fn fails_through_another(&self, file: &FleetFile) -> bool {
         let mut invalid = self.files.iter().filter(|other| other.contents.is_err());
         invalid.any(|other| other.extends(file) && !file.extends(other))
@@ -195,19 +202,21 @@ impl FleetFile {
 }
 
 impl Duplicates<'_> {
-    /// A refusal with `--recursive`, and a warning without it.
+    /// Returns a finding if another file describes the same cluster: a refusal with `--recursive`, and a warning
+    /// without it.
     pub(super) fn finding(&self, file: &FleetFile) -> Option<Finding> {
         let (_, own) = self.identities.iter().find(|(path, _)| *path == file.path)?;
         own.duplicates(self.identities.iter().map(|(_, identity)| identity), self.refuses)
     }
 }
 
-/// Whether the output has the form for many clusters. The arguments decide, so that a script can rely on the form.
+/// Whether to use the output format for many clusters. It depends on the arguments and not on the number of files
+/// found, so that scripts can rely on it.
 pub(super) fn is_many(paths: &[PathBuf], is_recursive: bool) -> bool {
     is_recursive || paths.len() > 1 || paths.iter().any(|path| path.is_dir())
 }
 
-/// Refuses the first of these flags that is given.
+/// Fails if a flag that only works with one cluster is given. Each pair has whether the flag is given, and its name.
 pub(super) fn refuse_flags(for_one_cluster: &[(bool, &str)]) -> Result<(), Finding> {
     let Some((_, flag)) = for_one_cluster.iter().find(|(is_given, _)| *is_given) else {
         return Ok(());
@@ -218,7 +227,8 @@ pub(super) fn refuse_flags(for_one_cluster: &[(bool, &str)]) -> Result<(), Findi
     ))
 }
 
-/// The results of all tasks, in their order. A cluster that does not answer holds up no other.
+/// Runs up to `AT_ONCE` tasks at a time, and returns their results in the original order. A cluster that does not
+/// answer does not delay the others.
 pub(super) async fn concurrently<T>(tasks: impl Iterator<Item: Future<Output = T>>) -> Vec<T> {
     let numbered = tasks.enumerate().map(|(index, task)| async move { (index, task.await) });
     let mut results: Vec<_> = iter(numbered).buffer_unordered(AT_ONCE).collect().await;
@@ -226,7 +236,7 @@ pub(super) async fn concurrently<T>(tasks: impl Iterator<Item: Future<Output = T
     results.into_iter().map(|(_, result)| result).collect()
 }
 
-/// One spelling for all paths to a file, even if the file or its folder was deleted.
+/// Returns the canonical form of a path, even if the file or its directory was deleted.
 pub(super) fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| in_resolved_folder(path))
 }

@@ -1,4 +1,4 @@
-//! Answers the words of other tools with the etcdplan command that does the job.
+//! Recognizes the commands and flags of other tools, such as terraform and etcdctl, and suggests etcdplan's equivalent.
 
 use std::ffi::OsString;
 
@@ -9,7 +9,7 @@ use crate::base::finding::{Finding, code};
 use crate::cli::args::{Cli, Command};
 use crate::report::pasteable_commands;
 
-/// Replaces the parser's error, if the word that it has rejected is in the table.
+/// Returns a more helpful error than the parser's, if the rejected command or flag is listed in `guesses.txt`.
 pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Finding> {
     let words = texts(words);
     let is_known = |word: &&str| Command::has_subcommand(word);
@@ -21,6 +21,7 @@ pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Find
             !guess.starts_with('-') && rest.starts_with(&guess.split(' ').collect::<Vec<_>>())
         })
     });
+
     let rejected =
         error.get(ContextKind::InvalidArg).filter(|_| error.kind() == ErrorKind::UnknownArgument);
     // The parser reads `-json` as `-j -s -o -n`.
@@ -29,10 +30,11 @@ pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Find
             || (guess.len() > 2 && !guess.starts_with("--"))
     };
     let flag = words.iter().filter_map(|word| flag(word)).find(|(guess, _)| is_rejected(guess));
+
     Some(answer(command.or(flag)?, &words))
 }
 
-/// The parser would accept terraform's `-out=tfplan` as `-o ut=tfplan`.
+/// Rejects `-out` and `-output`. The parser would accept terraform's `-out=tfplan` as `-o ut=tfplan`.
 pub(super) fn refuse_misread_flag(words: &[OsString]) -> Result<(), Finding> {
     let words = texts(words);
     let mut flags = words.iter().take_while(|word| **word != "--").filter_map(|word| flag(word));
@@ -41,7 +43,7 @@ pub(super) fn refuse_misread_flag(words: &[OsString]) -> Result<(), Finding> {
         .map_or(Ok(()), |row| Err(answer(row, &words)))
 }
 
-/// A warning if a path was probably meant as a format, or a directory as a file.
+/// Returns a warning if an output path was probably meant as a format, or a backup directory as a file or a subcommand.
 pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
     let path = match command {
         Command::Plan(args) => args.out.as_ref(),
@@ -50,6 +52,7 @@ pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
         Command::Backup(args) => args.out.as_ref().or(args.dir.as_ref()),
         _ => None,
     };
+
     let name = path?.to_str()?;
     if ["json", "yaml", "wide", "table", "text", "markdown"].contains(&name) {
         let warning =
@@ -59,6 +62,7 @@ pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
             warning.details(has_formats.then_some("`--format` chooses the output format")),
         );
     }
+
     let ending = path?.extension().and_then(|it| it.to_str()).unwrap_or_default();
     let is_file_name =
         ["db", "snap", "snapshot", "bak", "gz"].contains(&ending) && !name.ends_with('/');
@@ -71,7 +75,7 @@ pub(super) fn surprising_path(command: &Command) -> Option<Finding> {
     })
 }
 
-/// A guess, and its hints or the flag that replaces it.
+/// An entry of `guesses.txt`: a command or flag that users try, and its hints or the flag that replaces it.
 type Row = (&'static str, &'static str);
 
 fn row(is_typed: impl Fn(&str) -> bool) -> Option<Row> {
@@ -83,6 +87,7 @@ fn flag(word: &str) -> Option<Row> {
     row(|guess| guess.starts_with('-') && (word == guess || word.split('=').next() == Some(guess)))
 }
 
+/// Builds the usage error for a guess, with its hints or the corrected command line.
 fn answer((guess, hints): Row, words: &[&str]) -> Finding {
     let kind = if guess.starts_with('-') { "flag" } else { "command" };
     let error = Finding::error(code::USAGE, format!("unknown {kind} `{guess}`"));
@@ -98,12 +103,14 @@ fn answer((guess, hints): Row, words: &[&str]) -> Finding {
         if corrected.contains(&"--yes".to_owned()) && lacks_file(&corrected) {
             corrected.extend(["-f", "FILE"].map(str::to_owned));
         }
+
         // A word with a colon may hold a password.
         let line = Some(shell_words::join(corrected)).filter(|line| !line.contains([':', '`']));
         let line = line.map(|line| format!(": `etcdplan {line}`")).unwrap_or_default();
         let hint = format!("use `{}`{line}", hints.replace('=', " "));
         return error.help(hint);
     }
+
     let mut finding = hints.split(" | ").fold(error, Finding::help);
     if let Some(file) = words.iter().skip_while(|word| !["-f", "--file"].contains(word)).nth(1) {
         pasteable_commands::complete(std::slice::from_mut(&mut finding), file, &[]);

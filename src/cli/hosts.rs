@@ -1,4 +1,5 @@
-//! `--hosts`, which reads the hosts over ssh whatever driver a file names. The driver `process` has them on this machine.
+//! `--hosts`: reads the hosts over ssh, whichever driver the file names. The exception is the `process` driver, whose
+//! members run on this machine.
 
 use std::collections::BTreeSet;
 use std::path::{Path, absolute};
@@ -19,20 +20,21 @@ use crate::plan::request::{Request, Task};
 use crate::report::adopt::{self, Reached};
 use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology};
 
-/// What a command knows about the hosts before it has seen the cluster.
+/// The inputs that a command uses to find the hosts and log in to them.
 #[derive(Clone, Copy)]
 pub(super) struct HostSource<'a> {
     pub login: &'a Login,
     pub wanted: Option<&'a Wanted>,
     pub route: &'a Route,
-    /// Where the hosts are if nothing else names them.
+    /// The client endpoints. Their hosts are read if neither a file nor a member list names any.
     pub endpoints: &'a Urls,
-    /// Whether only the hosts of listed members are read, if a member answers.
+    /// Whether to skip the file's hosts that have no member in the live member list. It has no effect if no member
+    /// answers.
     pub skips_unlisted: bool,
     pub console: Console,
 }
 
-/// The hosts with the last start of each member, and the file that their remedies are planned with.
+/// The evidence from the hosts, including each member's last start, and the topology that remedies are planned with.
 pub(super) struct ExaminedHosts {
     pub evidence: HostEvidence,
     pub topology: Topology,
@@ -54,6 +56,7 @@ impl ExaminedHosts {
 }
 
 impl HostSource<'_> {
+    /// Reads the hosts. Without a topology file, also derives the topology that `adopt` would write.
     pub(super) async fn examine(
         self,
         live: Option<&Observation>,
@@ -65,6 +68,7 @@ impl HostSource<'_> {
             Ok::<_, Finding>((topology, HostEvidence { live: live.cloned(), reports }))
         };
         let (mut probed, mut evidence) = Box::pin(read(&known)).await?;
+
         if let Some(wanted) = self.wanted {
             let move_of_only_voter = match live {
                 None => self.machines(None, &known)?.1.recorded_outage().await.unwrap_or_default(),
@@ -78,6 +82,7 @@ impl HostSource<'_> {
                 has_file: true,
             });
         }
+
         let further = evidence.sites().members_beyond(&known.members);
         let all = Observation { members: [&known.members[..], &further].concat(), ..known.clone() };
         let is_extended = !further.is_empty() && adopted(&all, self.route, None).is_some();
@@ -87,6 +92,7 @@ impl HostSource<'_> {
         if is_extended && self.login.ssh.host().is_some() {
             (probed, evidence) = Box::pin(read(&known)).await?;
         }
+
         // Only the hosts show the name of a member that has never started.
         let reached = Reached { ssh: &Ssh::default(), hosts: &evidence.sites() };
         let topology = adopted(&known, self.route, Some(reached)).map(|it| it.topology);
@@ -94,6 +100,7 @@ impl HostSource<'_> {
             let entry = topology.as_ref().and_then(|it| entry_of(site, &probed, &known, it));
             site.entry = entry.or(site.entry.take());
         }
+
         Ok(ExaminedHosts {
             evidence,
             topology: topology.unwrap_or(probed),
@@ -108,6 +115,7 @@ impl HostSource<'_> {
         Ok(machines.host_facts(live, &SettingsBase::default()).await.unwrap_or_default())
     }
 
+    /// Returns the topology whose hosts are to be read, and a driver that reaches them.
     fn machines(
         self,
         live: Option<&Observation>,
@@ -125,12 +133,14 @@ impl HostSource<'_> {
                 live.members.iter().any(|member| entry.peer_urls.shares_host(&member.peer_urls))
             });
         }
+
         // The hosts are judged by their own settings, and not by those that a plan would write.
         topology.members.iter_mut().for_each(|entry| entry.host.env.clear());
         if topology.driver.kind != DriverKind::Process {
             let ssh = Some(ssh_settings(self.login, &topology)?);
             topology.driver = Driver { kind: DriverKind::Ssh, ssh, exec: None, process: None };
         }
+
         let machines = match wanted {
             Some(wanted) => wanted.machines_of(&topology, self.console)?,
             None => Machines::new(&topology, Path::new(""))?.with_terminal(self.console),
@@ -138,12 +148,13 @@ impl HostSource<'_> {
         Ok((topology, machines))
     }
 
-    /// The members that are known before the hosts are read, with that of `--from-host`.
+    /// Returns the members that are known before the hosts are read, including the one on the `--from-host` host.
     fn known_members(self, live: Option<&Observation>) -> Observation {
         let stored = || self.route.stored.as_ref().map(StoredCluster::observation);
         let listed =
             || Observation { members: self.route.listed.clone(), ..Observation::default() };
         let mut known = live.cloned().or_else(stored).unwrap_or_else(listed);
+
         let own = self.route.own.clone().filter(|own| {
             // With the same id and name, it is a listed member whose host has a new address.
             let is_readdressed =
@@ -163,7 +174,8 @@ fn adopted(known: &Observation, route: &Route, reached: Option<Reached<'_>>) -> 
     file::parse_topology("-", text.as_bytes()).ok()
 }
 
-/// Advice is planned with the operator's file, or else with the one that its first step will have written.
+/// Calls `check` with the topology and request that hints are planned with: those of the operator's file, or else of
+/// the file that `adopt` would write as the hint's first step.
 pub(super) fn with_file_for_advice(
     file: Option<&Wanted>,
     live: &Observation,
@@ -176,12 +188,12 @@ pub(super) fn with_file_for_advice(
     }
 }
 
-/// No settings are compared for a hint, because their record is not at hand.
+/// Builds the request that hints are planned with. It compares no settings, because their record is not available.
 fn request_for_advice(wanted: &Wanted) -> Request {
     Request { refreshes: false, syncs_settings: false, ..wanted.request(Task::default()) }
 }
 
-/// What the `adopted` file calls the member of a site that was probed by another file.
+/// Returns the name in the `adopted` topology of the member on `site`, which was read using the `probed` topology.
 fn entry_of(
     site: &Site,
     probed: &Topology,
@@ -195,6 +207,7 @@ fn entry_of(
     Some(adopted.members.iter().find(|entry| entry.peer_urls == *urls)?.name.clone())
 }
 
+/// Builds a placeholder topology with one member for each host in `endpoints`.
 fn of_endpoints(endpoints: &Urls) -> Topology {
     let hosts: BTreeSet<_> = endpoints.iter().map(Url::host).collect();
     let entries = hosts.into_iter().map(|host| MemberSpec {
@@ -205,26 +218,27 @@ fn of_endpoints(endpoints: &Urls) -> Topology {
     Topology { members: entries.collect(), ..Topology::default() }
 }
 
-/// Whether the cluster may be down, as opposed to a mistake of the operator. Its hosts can then tell more.
+/// Whether an error may mean that the cluster is down, as opposed to a usage or login error. If so, the hosts may show
+/// the cause.
 pub(super) fn may_be_outage(why: &Finding) -> bool {
     ![code::USAGE, code::WRONG_PASSWORD, code::NOT_PERMITTED].contains(&&*why.code)
 }
 
-/// The flags for ssh, or else what the file says.
+/// Returns the ssh user and config file, each from the flags or else from the topology.
 fn ssh_settings(login: &Login, topology: &Topology) -> Result<Ssh, Finding> {
     let (flags, of_file) = (login.ssh.settings(), topology.driver.ssh.clone().unwrap_or_default());
     let config_file = flags.config_file.as_deref().map(whole_path).transpose()?;
     Ok(Ssh { user: flags.user.or(of_file.user), config_file: config_file.or(of_file.config_file) })
 }
 
-/// Reads a topology file, whose way to log in the flags override.
+/// Reads a topology file, and overrides its ssh settings with the flags.
 pub(super) fn topology_with_login(path: &Path, login: &Login) -> Result<Wanted, Vec<Finding>> {
     let mut wanted = file::topology(path)?;
     wanted.topology.driver.ssh = Some(ssh_settings(login, &wanted.topology)?);
     Ok(wanted)
 }
 
-/// Converts a flag's path into a form that a topology file in any folder can use.
+/// Makes a flag's path absolute, so that a topology file in any directory can use it.
 pub(super) fn whole_path(path: &str) -> Result<String, Finding> {
     let whole = absolute(path).map_err(|error| file::unreadable(Path::new(path), &error))?;
     Ok(whole.display().to_string())

@@ -1,4 +1,4 @@
-//! The command line of this process, from which the commands in helps and follow-ups are made.
+//! The command line of this process, from which the commands in hints and follow-ups are built.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -16,7 +16,8 @@ use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 pub(super) struct Invocation {
     command: Command,
     matches: ArgMatches,
-    /// During a rollout: the file and the change id of the cluster whose turn it is, which its commands name.
+    /// During a rollout, the file and change id of the cluster being applied. Printed commands use them for `-f` and
+    /// `--expect`.
     turn: Mutex<Option<(String, String)>>,
     /// The topology file of the saved plan that this process applies.
     file_of_plan: OnceLock<String>,
@@ -39,11 +40,12 @@ impl Invocation {
         self.file_of_plan.get_or_init(|| file.to_owned());
     }
 
-    /// Makes the commands in these findings ready to be pasted.
+    /// Fills in this invocation's file and connection flags in the findings' commands, so that they can be pasted.
     pub(super) fn complete(&self, findings: &mut [Finding]) {
         if findings.is_empty() {
             return;
         }
+
         self.fit(findings);
         if let Some(file) = self.file_of_plan.get().cloned().or_else(|| self.only_file())
             && Path::new(&file).is_file()
@@ -65,6 +67,7 @@ impl Invocation {
                 &format!("{flags} --hosts"),
             );
         }
+
         self.complete_lock_hints(findings);
     }
 
@@ -82,8 +85,10 @@ impl Invocation {
         }
     }
 
-    /// Offers no flag that this command line would reject, and marks the remedies that nothing has planned. The hint of a
-    /// warning is for the time after the plan.
+    /// Adapts hints so that they offer no flag that this command line would reject, and marks remedies that were never
+    /// planned as unchecked.
+    ///
+    /// Warnings are not marked, because their hints are for the time after the plan.
     pub(super) fn fit(&self, findings: &mut [Finding]) {
         for Finding { severity, help, .. } in findings {
             for text in help {
@@ -94,13 +99,14 @@ impl Invocation {
         }
     }
 
+    /// Whether this command line would still parse with `flags` added.
     fn accepts(&self, flags: &str) -> bool {
         let Some(name) = self.matches.subcommand_name() else { return false };
         let words = shell_words::split(&format!("{} {flags}", self.command_line(&[name], &[])));
         words.is_ok_and(|words| self.command.clone().try_get_matches_from(words).is_ok())
     }
 
-    /// This `apply` as the journal records it, without its confirmations.
+    /// Returns this `apply` command for the journal, without its confirmations, `--until` and `--format`.
     pub(super) fn for_journal(&self, plan: Option<PathBuf>) -> Option<journal::Invocation> {
         let left_out = ["yes", "no_input", "confirm_lost", "confirm_destroy", "until", "format"];
         let directory = env::current_dir().ok()?.to_str()?.to_owned();
@@ -121,7 +127,7 @@ impl Invocation {
         shell_words::join(words)
     }
 
-    /// A plain `apply` of a file, which reaches the cluster as this invocation does.
+    /// Builds `etcdplan apply -f FILE` with this invocation's connection flags.
     pub(super) fn apply_of(&self, file: &str) -> String {
         let start = ["etcdplan", "apply", "-f", file].map(str::to_owned);
         shell_words::join(start.into_iter().chain(self.connection_flags()))
@@ -132,14 +138,14 @@ impl Invocation {
         self.given("apply", |id| ["endpoints", "cacert", "cert", "key", "user"].contains(&id))
     }
 
-    /// The flags of this invocation that lead to the cluster, if `--from-host` is among them.
+    /// Returns the ssh and connection flags of this invocation, or `None` without `--from-host`.
     fn flags_with_host(&self) -> Option<String> {
         let is_given = !self.given("adopt", |id| id == "from_host").is_empty();
         let login = self.given("adopt", |id| ["from_host", "ssh_user", "ssh_config"].contains(&id));
         is_given.then(|| shell_words::join([login, self.connection_flags()].concat()))
     }
 
-    /// The same, if only `--endpoints` leads to the cluster.
+    /// Returns the connection flags, if this invocation has `--endpoints` and names no file or plan.
     fn endpoint_flags(&self) -> Option<String> {
         let has = |wanted| !self.given("apply", |id| id == wanted).is_empty();
         (has("endpoints") && !has("file") && !has("plan"))
@@ -152,7 +158,8 @@ impl Invocation {
         Some(file)
     }
 
-    /// The wanted arguments of this invocation, as the command `name` takes them.
+    /// Returns the typed arguments that the subcommand `name` also takes and whose id passes `is_wanted`. The password
+    /// is removed from `--user`.
     fn given(&self, name: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<String> {
         let mut words = Vec::new();
         let Self { command, matches, .. } = self;
@@ -160,6 +167,7 @@ impl Invocation {
         let Some((_, parsed)) = matches.subcommand() else { return words };
         let parsed = parsed.subcommand().map_or(parsed, |(_, inner)| inner);
         let turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner).clone();
+
         for argument in arguments {
             let id = argument.get_id();
             if let Some((file, change)) = turn.as_ref().filter(|_| is_wanted(id.as_str())) {
@@ -172,17 +180,20 @@ impl Invocation {
                     continue;
                 }
             }
+
             let is_given = parsed.ids().any(|present| present == id)
                 && parsed.value_source(id.as_str()) == Some(ValueSource::CommandLine);
             if !is_given || id == default_file::ARGUMENT || !is_wanted(id.as_str()) {
                 continue;
             }
+
             let short = argument.get_short().map(|short| format!("-{short}"));
             let flag = short.or_else(|| Some(format!("--{}", argument.get_long()?)));
             if !argument.get_action().takes_values() {
                 words.extend(flag);
                 continue;
             }
+
             for value in parsed.get_raw(id.as_str()).into_iter().flatten() {
                 let value = value.to_string_lossy();
                 words.extend(flag.clone());
@@ -194,11 +205,12 @@ impl Invocation {
                 });
             }
         }
+
         words
     }
 }
 
-/// The arguments may hold a password.
+/// Omits the arguments, because they may hold a password.
 impl fmt::Debug for Invocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Invocation")

@@ -8,7 +8,7 @@ use crate::cli::file::{self, unreadable};
 use crate::report::runs::{PastRun, RunResult};
 use crate::storage::entries;
 
-/// The journals of all clusters.
+/// Returns the sorted paths of the user's journals for all clusters.
 pub(super) fn all() -> Result<Vec<PathBuf>, Finding> {
     let list = |folder: &Path| entries(folder).map_err(|error| unreadable(folder, &error));
     let mut journals = Vec::new();
@@ -23,10 +23,11 @@ pub(super) fn is_journal(path: &Path) -> bool {
     path.extension().is_some_and(|end| end == "jsonl")
 }
 
-/// The journal of the plan whose id begins like this.
+/// Finds the journal of the plan whose id starts with `id`. Fails unless exactly one matches.
 pub(super) fn find(id: &str) -> Result<PathBuf, Finding> {
     let mut found = all()?;
     found.retain(|path| plan_id(path).starts_with(id));
+
     let error = match found.as_slice() {
         [only] => return Ok(only.clone()),
         [] => Finding::error(
@@ -44,6 +45,7 @@ pub(super) fn find(id: &str) -> Result<PathBuf, Finding> {
 pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
     let lines = file::journal(path)?.lines;
     let plan = lines.iter().find_map(|line| file::plan_of_journal(line.plan.as_deref()?).ok());
+
     let mut runs = Vec::<PastRun>::new();
     let mut has_acted = false;
     for line in lines {
@@ -65,6 +67,7 @@ pub(super) fn runs(path: &Path) -> Result<Vec<PastRun>, Finding> {
             _ => has_acted = true,
         }
     }
+
     Ok(runs)
 }
 

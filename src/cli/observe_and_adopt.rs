@@ -26,6 +26,7 @@ use crate::report::counted;
 pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = args.cluster.file.as_deref().map(file::topology).transpose()?;
     let machines = wanted.as_ref().map(|wanted| wanted.machines(console)).transpose()?;
+
     let live = block_on(async {
         let cluster = args.cluster.connection.cluster(wanted.as_ref(), console).await?;
         let file = wanted.as_ref().zip(machines.as_ref()).map(|(wanted, hosts)| TopologyFile {
@@ -33,6 +34,7 @@ pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Ve
             hooks: &wanted.hooks,
             hosts,
         });
+
         let mut live = gather::recording(file, &cluster).await?;
         if args.check_data {
             live.evidence.data = cluster.verify(&live.live).await.comparison;
@@ -43,6 +45,7 @@ pub(super) fn observe(args: &args::Observe, console: Console) -> Result<Exit, Ve
         }
         Ok(live)
     })?;
+
     console.print_json(&live.to_json())
 }
 
@@ -55,6 +58,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         }
         None => block_on(observe_for_adoption(args, console))?,
     };
+
     let (mut connect, mut ssh) =
         (args.connection.connect(&route.access)?, args.login.ssh.settings());
     // Paths in a topology file are relative to the file, but flags are relative to the working directory.
@@ -69,11 +73,13 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
             *path = hosts::whole_path(path)?;
         }
     }
+
     let seen = (args.login.hosts || route.access.tunnels)
         .then(|| block_on(hosts_to_adopt(&args.login, &live, &route, console)))
         .transpose()?;
-    // Every command would try to log in to an endpoint, long after its member has left. Only a single member needs one,
-    // to be found while it moves.
+
+    // With tunnels, omit the endpoints: every command would try to log in to them, long after their members have left.
+    // Only a single-member cluster needs one, to be found while it moves.
     if route.access.tunnels && live.members.len() > 1 {
         connect.endpoints = Urls::default();
     } else if seen.is_some() {
@@ -81,6 +87,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         let all: BTreeSet<_> = connect.endpoints.iter().chain(answered).cloned().collect();
         connect.endpoints = all.into_iter().collect();
     }
+
     let reached = seen.as_ref().map(|hosts| Reached { ssh: &ssh, hosts });
     let (text, warnings) = adopt::topology_file(
         &live,
@@ -90,6 +97,7 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         &route,
         reached,
     );
+
     console.report(&warnings);
     for (host, server) in seen.iter().flat_map(Sites::api_servers) {
         let with =
@@ -97,18 +105,21 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
         let urls = server.etcd_servers;
         console.note(format!("The Kubernetes API server on `{host}` uses `{urls}`{with}."));
     }
+
     let Some(path) = &args.out else { return console.print(&text) };
     if args.force {
         file::replace(path, &text, 0o666)?;
     } else {
         create(path, &text)?;
     }
+
     let unseen =
         seen.iter().flat_map(|hosts| &hosts.0).filter(|site| site.facts().is_err()).count();
     if unseen > 0 {
         let unseen = counted(unseen, "host");
         console.note(format!("The file lacks the details of {unseen}. To add them, fix the warnings above, delete the file, and run this again."));
     }
+
     let (path, members) = (path.to_string_lossy(), counted(live.members.len(), "member"));
     console.note(format!("Wrote `{path}`, with {members}."));
     let next = if route.stored.is_some() { "doctor --hosts" } else { "plan" };
@@ -116,8 +127,8 @@ pub(super) fn adopt(args: &args::Adopt, console: Console) -> Result<Exit, Vec<Fi
     Ok(Exit::Done)
 }
 
-/// The cluster, the record of its settings if that can be read, and the way to it. If no member answers, the list of
-/// members is that of a host.
+/// Returns the observed cluster, the record of its settings if readable, and the route by which it was reached. If no
+/// member answers, uses the member list stored on a host.
 async fn observe_for_adoption(
     args: &args::Adopt,
     console: Console,
@@ -129,6 +140,7 @@ async fn observe_for_adoption(
         let record = last_apply::settings(&cluster, &live).await.ok().filter(|_| live.serves());
         Ok::<_, Vec<Finding>>((live, record.map(|record| record.given)))
     };
+
     match (seen.await, &route.stored) {
         (Ok((live, record)), _) => Ok((live, record, Route { stored: None, ..route })),
         (Err(why), Some(stored)) if why.iter().all(hosts::may_be_outage) => {
@@ -146,6 +158,7 @@ fn create(path: &Path, text: &str) -> Result<(), Finding> {
     let written = written.and_then(|mut new| {
         new.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(path)))
     });
+
     written.map_err(|error| {
         let hint = "`adopt` does not overwrite files: delete it, or choose another name";
         file::unwritable(path, &error)
@@ -153,7 +166,8 @@ fn create(path: &Path, text: &str) -> Result<(), Finding> {
     })
 }
 
-/// Inspects the hosts at the addresses in the new file. If none can be inspected, the file's driver would not work.
+/// Inspects the hosts at the addresses in the new file. Fails if none can be inspected, because the file's driver would
+/// not work.
 async fn hosts_to_adopt(
     login: &args::Login,
     live: &Observation,

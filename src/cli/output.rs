@@ -1,4 +1,4 @@
-//! Plans in each format, for standard output and for the files of `--write`.
+//! Renders plans in each output format, for standard output and for the files of `--write`.
 
 use anstream::adapter::strip_str;
 
@@ -41,13 +41,14 @@ impl Results {
         &self.files
     }
 
-    /// All of them as one document.
+    /// Renders all results as one document in `format`.
     pub(super) fn render(&self, format: Format, is_verbose: bool, console: Console) -> String {
         let depth = if is_verbose { Depth::Verbose } else { Depth::Normal };
         let files = self.files.as_slice();
         let plans = files.iter().flatten();
         let reports = files.iter().map(|file| report_for(file, format, depth, console));
         let is_many = self.is_for_many || files.len() > 1;
+
         match format {
             Format::Json if files.len() == 1 => plans.map(PlanView::json).collect(),
             Format::Json => plans.map(|plan| plan.json_line() + "\n").collect(),
@@ -81,9 +82,11 @@ impl Results {
     }
 }
 
+/// Builds the report for one file, and completes the commands in its hints for the output format.
 pub(super) fn report_for(file: &Planned, format: Format, depth: Depth, console: Console) -> Report {
     let reader = if format == Format::Markdown { Reader::Reviewer } else { Reader::Operator };
     let mut report = report::of_file(file, reader, depth);
+
     if format == Format::Text {
         let goes_ahead = console.invocation.is("apply")
             && matches!(file, Ok(PlanView::Current(plan)) if plan.applyable && !plan.leaves_earlier_work());
@@ -95,6 +98,7 @@ pub(super) fn report_for(file: &Planned, format: Format, depth: Depth, console: 
                 );
             }
         }
+
         console.invocation.fit(&mut report.findings);
         report.complete_commands(&console.invocation.connection_flags());
         console.invocation.complete(&mut report.findings);
@@ -102,5 +106,6 @@ pub(super) fn report_for(file: &Planned, format: Format, depth: Depth, console: 
         // A comment or a page is read elsewhere, where the logins and journals of this machine mean nothing.
         report.complete_commands(&[]);
     }
+
     report
 }

@@ -27,10 +27,12 @@ pub(super) fn run(args: &args::Plan, console: Console) -> Result<Exit, Vec<Findi
         Err(finding) => return fail_as_a_whole(finding, args, console),
     };
     fleet.name_skipped(console);
+
     let files = match files_to_plan(&fleet, args, console) {
         Ok(files) => files,
         Err(finding) => return fail_as_a_whole(finding, args, console),
     };
+
     let names = &FileNames::new(&fleet, &args.file);
     let planning = files.iter().map(|file| Box::pin(OneFile::new(file, names, args).plan(console)));
     let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
@@ -47,14 +49,16 @@ pub(super) fn report(
 ) -> Result<(Results, Exit), Vec<Finding>> {
     if files.is_empty() {
         console.note("The changed files touch no cluster.");
-        // The files of an earlier run must not pass for the result of this one.
+        // Overwrite the `--write` files, so that an earlier run's output is not mistaken for this one's.
         Results::default().write(&args.output, console)?;
         return Ok((Results::default(), Exit::Done));
     }
+
     let is_one = !fleet::is_many(&args.file, args.recursive);
     let tasks = files.iter().map(|file| OneFile::new(file, names, args));
     let mut results = if is_one { Results::default() } else { Results::for_many() };
     let mut exits = Vec::new();
+
     for (task, made) in tasks.zip(plans) {
         if args.output.format == Format::Text && !exits.is_empty() {
             console.print("\n")?;
@@ -71,6 +75,7 @@ pub(super) fn report(
             }
         });
     }
+
     if is_joined(args.output.format, is_one) {
         console.print(&results.render(args.output.format, args.output.verbose, console))?;
     }
@@ -104,6 +109,7 @@ pub(super) fn files_to_plan<'f>(
             let message = "`--file` and `--changed` cannot both read standard input";
             return Err(Finding::error(code::USAGE, message));
         }
+
         let changed = ChangedPaths::read(list)?;
         // A misspelt argument must fail, or no change would ever touch its clusters.
         let untouched = files.extract_if(.., |file| !changed.touches(file) && file.path.exists());
@@ -114,13 +120,14 @@ pub(super) fn files_to_plan<'f>(
             ));
         }
     }
+
     if files.len() > 1 {
         refuse_flags_for_one(&args.requests, &args.connection)?;
     }
     Ok(files)
 }
 
-/// Adds a finding to each result whose cluster has another file, even one that is not planned.
+/// Adds a finding to each result whose cluster is also described by another file, even one that is not being planned.
 pub(super) fn with_duplicates(
     plans: Vec<Result<Document, Vec<Finding>>>,
     files: &[&FleetFile],
@@ -143,12 +150,13 @@ fn is_joined(format: Format, is_one: bool) -> bool {
     !is_one && matches!(format, Format::Markdown | Format::Html | Format::Mermaid)
 }
 
-/// The plan of one file.
+/// The context for planning one file and reporting its result.
 #[derive(Clone, Copy)]
 pub(super) struct OneFile<'a> {
     file: &'a FleetFile,
     names: &'a FileNames<'a>,
     args: &'a args::Plan,
+    /// Whether the command uses the output format for a single cluster.
     is_one: bool,
 }
 
@@ -170,12 +178,14 @@ impl<'a> OneFile<'a> {
             return plan_file(wanted, &request, flags, patience, (&cluster, machines), console)
                 .await;
         };
+
         let recording = if self.is_folder(recording) {
             self.names.recording(recording, self.file)
         } else {
             recording.clone()
         };
         let live = file::observation(&recording)?;
+
         let HostFlags { refresh, check_hosts, sync_settings, .. } = args.hosts;
         if (refresh || check_hosts || sync_settings) && live.evidence.hosts.is_none() {
             let message = format!("`{}` contains no recording of the hosts", recording.display());
@@ -183,6 +193,7 @@ impl<'a> OneFile<'a> {
                 .help("record the hosts of this file: `etcdplan observe -f FILE --check-hosts`")
                 .into());
         }
+
         Ok(make_with_advice(&wanted.topology, &live, &request))
     }
 
@@ -192,17 +203,20 @@ impl<'a> OneFile<'a> {
         if args.output.has_json() {
             file::read_back(plan)?;
         }
+
         if args.output.format == Format::Json && !self.is_one {
             console.print_json(&(serde_json::to_string(plan).unwrap_or_default() + "\n"))?;
         } else if !is_joined(args.output.format, self.is_one) {
             print(plan, args.output.format, args.output.verbose, console)?;
         }
+
         let saved = args.out.as_ref().map(|out| {
             if self.is_folder(out) { self.names.plan(out, self.file) } else { out.clone() }
         });
         if let Some(path) = &saved {
             file::save(plan, path)?;
         }
+
         if !plan.applyable {
             // Other formats go to a program or a file, so repeat the reasons on standard error.
             if args.output.format != Format::Text {
@@ -210,6 +224,7 @@ impl<'a> OneFile<'a> {
             }
             return Ok(Exit::after(&plan.findings));
         }
+
         if plan.steps.is_empty() && plan.requires().start_api_servers.is_empty() {
             // These formats have no place for a sentence.
             let is_data = matches!(args.output.format, Format::Json | Format::Dot | Format::Gitlab);
@@ -248,6 +263,7 @@ impl<'a> OneFile<'a> {
             };
             console.note(format!("To apply it: `{command}`"));
         }
+
         let has_work = plan.needs_run() || plan.leaves_earlier_work();
         Ok(if args.detailed_exitcode && has_work { Exit::Changes } else { Exit::Done })
     }
@@ -259,6 +275,7 @@ impl<'a> OneFile<'a> {
             console.invocation.fit(findings);
             report::pasteable_commands::complete(findings, &self.file.path.to_string_lossy(), &[]);
         }
+
         let format = self.args.output.format;
         let format = if is_joined(format, self.is_one) { Format::Text } else { format };
         fail(&self.file.path, findings, format, console)
@@ -270,7 +287,7 @@ impl<'a> OneFile<'a> {
     }
 }
 
-/// Plans a file for its live cluster. A defragmentation that is under way may hold that up for `patience`.
+/// Plans a file against its live cluster. May first wait up to `patience` for a running defragmentation to finish.
 pub(super) async fn plan_file(
     wanted: &Wanted,
     request: &Request,
@@ -286,7 +303,7 @@ pub(super) async fn plan_file(
     made.map_err(|why| unfinished::explain(offer_bootstrap(why, file), Some(wanted)))
 }
 
-/// What the flags of `plan` or `apply -f` ask of the planner.
+/// Builds the planner's request from the file and the flags of `plan` or `apply -f`.
 pub(super) fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) -> Request {
     let named = |names: &[String]| names.iter().map(|name| name.as_str().into()).collect();
     let reboots = !requests.reboot.is_empty();
@@ -296,6 +313,7 @@ pub(super) fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) ->
     } else {
         named(asked)
     };
+
     let change = ChangeRequest {
         members: diff::Requests { restart, replace: named(&requests.replace) },
         reboots,
@@ -305,11 +323,13 @@ pub(super) fn request(wanted: &Wanted, requests: &Requests, flags: HostFlags) ->
         continues_bootstrap: requests.bootstrap,
         ..ChangeRequest::default()
     };
+
     let task = if requests.destroy {
         Task::Destroy
     } else {
         requests.upkeep().map_or(Task::Change(change), Task::Upkeep)
     };
+
     let refreshes = flags.refresh || (wanted.extra_policy.refreshes && !flags.no_refresh);
     Request { allow_outage: requests.allow_outage, refreshes, ..wanted.request(task) }
 }
@@ -341,6 +361,7 @@ pub(super) fn print(
     if format == Format::Json { console.print_json(&text) } else { console.print(&text) }
 }
 
+/// Refuses the flags that only work with a single cluster.
 pub(super) fn refuse_flags_for_one(
     requests: &Requests,
     connection: &Connection,

@@ -32,16 +32,17 @@ use crate::machines::{CopyProgress, Script};
 use crate::plan::document::Document;
 use crate::report::{bare, checked_title, counted};
 
-/// How often the log says how far a copy is.
+/// How often the progress of a copy is logged without a terminal.
 const COPY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The width of a progress bar.
 pub(super) const BAR: u8 = 20;
 
-/// Shorter waits are not reported.
+/// How long a step must have taken before its wait is logged without a terminal.
 const SOON: Duration = Duration::from_secs(1);
 
-/// A member that starts or stops looks unhealthy at first. The reason is shown only if that lasts longer than this.
+/// How long to wait for an action's effect before the reason is shown. A member that starts or stops looks unhealthy at
+/// first.
 const USUAL_WAIT: Duration = Duration::from_secs(15);
 
 /// The progress display of a run.
@@ -49,7 +50,7 @@ const USUAL_WAIT: Duration = Duration::from_secs(15);
 pub(super) struct ProgressView {
     console: Console,
     interrupts: watch::Receiver<u32>,
-    /// All steps, as the plan names them.
+    /// The titles of all steps.
     pub(super) steps: Vec<String>,
     /// How many steps have been reported as done.
     pub(super) done: usize,
@@ -58,19 +59,19 @@ pub(super) struct ProgressView {
     /// The numbers of the steps that move leadership. An observation cannot show whether such a step is done, so it
     /// counts as done unless the next action is that move.
     leader_moves: Vec<usize>,
-    /// The numbers of the steps that promote.
+    /// The numbers of the steps that promote a learner.
     promotions: Vec<usize>,
     /// The cluster's standing at the last observation. `None`: that observation failed.
     standing: Option<Standing>,
     /// The findings that the run has ended with. After a complete run, they are follow-up work for the operator.
     pub(super) final_findings: Vec<Finding>,
-    /// `--pause`
+    /// Whether to ask before each step (`--pause`).
     pub(super) pauses: bool,
     /// When the current step began.
     began: Option<Instant>,
-    /// What the last action should bring about, as in `infra3 to start`, and since when the run waits for that.
+    /// The expected effect of the last action, such as `infra3 to start`, and when the run began to wait for it.
     expected: Option<(String, Option<Instant>)>,
-    /// When the watch of a canary began, until the next action.
+    /// When the run began to watch a canary. The next action resets it.
     watch_began: Option<Instant>,
     /// When the reason for waiting was last logged.
     logged: Option<Instant>,
@@ -104,7 +105,8 @@ fn moves_leader(action: &Action) -> bool {
     matches!(action.op(), Op::MoveLeader { .. })
 }
 
-/// What a run waits for after an action, if the member looks unhealthy meanwhile.
+/// Describes the effect that the run waits for after an action. Returns `None` unless the member may look unhealthy
+/// meanwhile.
 fn expected_effect(action: &Action) -> Option<String> {
     let member = &action.member;
     match action.op() {
@@ -123,7 +125,7 @@ impl Operator for ProgressView {
         match event {
             Event::Look(..) | Event::Answer(_) => {}
             Event::Act(action) => self.catch_up(moves_leader(action)),
-            // A watch comes between two steps, and its time belongs to neither.
+            // A canary is watched between two steps, so that time counts for neither.
             Event::Wait([countdown]) if countdown.code == code::UNSTABLE => {
                 let since = *self.watch_began.get_or_insert_with(Instant::now);
                 activity::set(Some(Activity {
@@ -140,6 +142,7 @@ impl Operator for ProgressView {
             }
             Event::Script(_) | Event::Wait(_) | Event::End(_) => self.catch_up(false),
         }
+
         match event {
             Event::Look(done, standing) => {
                 if done > self.seen {
@@ -202,6 +205,7 @@ impl Operator for ProgressView {
         if !self.pauses {
             return Ok(false);
         }
+
         self.catch_up(moves_leader(before));
         let next = before.doing();
         let question = format!("    Next: {next}. Press Enter to continue, anything else to stop");
@@ -238,11 +242,13 @@ impl ProgressView {
             file.write_all(text.as_bytes())?;
             Ok::<_, io::Error>(file.keep()?.1)
         };
+
         let console = self.console;
         console.note(format!("    To {purpose}, this has to happen on `{host}`:"));
         for line in &script.outline {
             console.note(format!("      {}", line.as_str()));
         }
+
         if let Some(Ok(path)) = console.can_redraw.then(save) {
             let path = path.display();
             console.note(format!("    The script `{path}` does that. Run it there as root:"));
@@ -253,14 +259,17 @@ impl ProgressView {
         }
     }
 
+    /// Describes what the run is waiting for. While an action takes effect, the details are hidden for `USUAL_WAIT`.
     fn reason_to_wait(&mut self, finding: &Finding) -> String {
-        // A member that is down during its reboot is no news.
+        // A member is expected to be down during its reboot, so omit the details.
         if finding.code == code::NOT_BACK {
             return format!("waiting: {}", bare(&finding.message));
         }
+
         // The last line of evidence says what is wrong with a member, with numbers.
         let evidence = finding.details.last().filter(|_| finding.severity == Severity::NotYet);
         let reason = bare(evidence.unwrap_or(&finding.message));
+
         let awaits_effect = [code::NO_EFFECT_YET, code::NO_ANSWER].contains(&&*finding.code);
         let Some((effect, since)) = self.expected.as_mut().filter(|_| awaits_effect) else {
             return format!("waiting: {reason}");
@@ -279,6 +288,7 @@ impl ProgressView {
             self.logged = Some(Instant::now());
             self.log(&reason);
         }
+
         let title = match self.steps.get(self.done) {
             Some(_) if self.console.can_redraw => self.step().trim_end().to_owned(),
             Some(step) => format!("[{}/{}] {step}", self.done + 1, self.steps.len()),
@@ -293,6 +303,7 @@ impl ProgressView {
             Some(began) => TimeSpan::rounded(began.elapsed()).to_string(),
             None => "nothing to do".to_owned(),
         };
+
         // A member needs a moment to apply its own promotion. If the quorum does not return, the next wait reports
         // that.
         let is_promotion = self.promotions.contains(&(self.done + 1));
@@ -301,24 +312,26 @@ impl ProgressView {
             Some(now) => in_words(now),
             None => String::new(),
         };
+
         if self.console.can_redraw {
             let sign = if is_unicode() { '✓' } else { '+' };
             self.console.note(format!("  `{sign}` {}  {standing}   {time}", self.step()));
         } else {
             self.log(&format!("{standing}   {time}"));
         }
+
         (self.logged, self.expected) = (None, None);
         self.done += 1;
     }
 
-    /// `3  promote infra3 when it is in sync`, as wide as the longest step.
+    /// Formats the current step, padded to the width of the longest one: `3  promote infra3 when it is in sync`.
     fn step(&self) -> String {
         let width = self.steps.iter().map(|step| step.chars().count()).max().unwrap_or_default();
         let step = self.steps.get(self.done).map_or("", String::as_str);
         format!("{:>2}  {step:width$}", self.done + 1)
     }
 
-    /// `[3/6] promote infra3 when it is in sync: 4 voters, can lose 1   2s`
+    /// Logs a line about the current step: `[3/6] promote infra3 when it is in sync: 4 voters, can lose 1   2s`.
     fn log(&self, fact: &str) {
         let step = self.steps.get(self.done).map_or("", String::as_str);
         self.console.note(format!("[{}/{}] {step}: {fact}", self.done + 1, self.steps.len()));
@@ -331,7 +344,7 @@ pub(super) fn bar(done: u8) -> String {
     full.repeat(done.min(BAR).into()) + &empty.repeat(BAR.saturating_sub(done).into())
 }
 
-/// `3 voters, can lose 1`
+/// Describes the voter count and the fault tolerance: `3 voters, can lose 1`.
 pub(super) fn in_words(standing: Standing) -> String {
     let voters = counted(standing.voters, "voter");
     match standing.can_lose() {

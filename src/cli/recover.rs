@@ -33,6 +33,7 @@ use crate::topology::Driver;
 pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>> {
     let wanted = file::topology(&args.file)?;
     let (seen, sites) = gather(args, &wanted, console)?;
+
     let request = Request {
         // Warnings about the file would distract from an outage.
         warnings: Vec::new(),
@@ -40,13 +41,16 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
         ..wanted.request(Task::Recover { in_place: args.in_place })
     };
     let plan = make_with_advice(&wanted.topology, &seen, &request);
+
     let restores = plan.has_step(|op| matches!(op, Op::Restore { .. }));
     let is_continued =
         restores && seen.evidence.remains.survey.disks().any(|it| it.cluster == plan.goal().id);
+
     if args.output.has_json() {
         file::read_back(&plan)?;
     }
     Results::from(&plan).write(&args.output, console)?;
+
     if args.output.format == Format::Text {
         let depth = if args.output.verbose { Depth::Verbose } else { Depth::Normal };
         let mut report = report_for(&Ok((&plan).into()), Format::Text, depth, console);
@@ -65,6 +69,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     if !plan.applyable && args.output.format != Format::Text {
         console.report(&plan.findings);
     }
+
     let next = if let Some(out) = &args.out {
         file::save(&plan, out)?;
         let left_out = ["file", "allow_outage", "format"];
@@ -84,6 +89,7 @@ pub(super) fn run(args: &Recover, console: Console) -> Result<Exit, Vec<Finding>
     if plan.applyable && args.output.format == Format::Text {
         console.note(next);
     }
+
     Ok(Exit::after(&plan.findings))
 }
 
@@ -98,6 +104,7 @@ fn gather(
     let password = settings.password.as_ref().map(|password| password.0.as_str());
     let about_backup =
         contents.as_ref().map(|contents| contents.warnings(settings.user.as_deref(), password));
+
     let lost = args.lost.iter().map(|name| name.as_str().into()).collect();
     let named = RecoveryEvidence {
         survey: Survey { backup, lost, ..Survey::default() },
@@ -105,11 +112,13 @@ fn gather(
         backup: contents.map(|contents| contents.facts),
         ..RecoveryEvidence::default()
     };
+
     let mut by_hand = BTreeMap::new();
     for (name, path) in &args.disk {
         let name = Name::from(name.as_str());
         by_hand.insert(name.clone(), Inspection::from_json(&name, &file::text(path)?)?);
     }
+
     let (remains, sites) = block_on(async {
         let cluster = args.connection.cluster(Some(wanted), console).await?;
         let machines = wanted.machines(console)?.with_host_program(args.host_program.path());
@@ -120,6 +129,7 @@ fn gather(
         let remains =
             Box::pin(survey(&wanted.topology, named, by_hand, &cluster, &machines, on_failures))
                 .await?;
+
         // The hosts are read again only if a restore may be half done.
         let is_restore = remains.survey.disks().any(|it| it.state == DiskState::PutAside)
             || remains.half_done_restore.is_some()
@@ -127,17 +137,19 @@ fn gather(
         let reports = if is_restore { machines.examine(&<_>::default()).await } else { Vec::new() };
         Ok((remains, Sites(reports.into_iter().map(|it| it.site).collect())))
     })?;
+
     let checks = about_backup.unwrap_or_default();
     let evidence = Evidence { remains, checks, ..Evidence::default() };
     Ok((Recording { evidence, ..Recording::default() }, sites))
 }
 
-/// The backup to restore, verified, and what it holds.
+/// Reads and verifies the file of `--backup`, and returns it with its contents. Returns `None` without that flag.
 fn backup(args: &Recover, driver: &Driver) -> Result<Option<(Backup, Contents)>, Vec<Finding>> {
     let Some(path) = &args.backup else { return Ok(None) };
     if driver.restores_by_hand() {
         UnpackedBackup::refuse_packed(path)?;
     }
+
     // Make the path absolute: scripts and programs that run elsewhere use it too.
     let file = UnpackedBackup::open(&absolute(path).unwrap_or(path.clone()))?;
     let mut backup = file.read()?;
@@ -145,13 +157,15 @@ fn backup(args: &Recover, driver: &Driver) -> Result<Option<(Backup, Contents)>,
         let refusal = |finding| Finding { severity: Severity::Refusal, ..finding };
         block_on(async { Ok(read_back(&file, program).await.map_err(refusal)?) })?;
     }
+
     if args.foreign_backup {
         backup.members.clear();
     }
     Ok(Some((backup, described(&file)?)))
 }
 
-/// The backup of a saved plan. It is not verified here, and may be missing if its host already has it.
+/// Reads the members and facts of a saved plan's backup, without verifying it. The result is empty if the file is
+/// unreadable: it may be missing here if the host already has it.
 pub(super) fn saved_backup(path: &str) -> RecoveryEvidence {
     let mut remains = RecoveryEvidence::default();
     if let Ok(contents) = UnpackedBackup::open(path.as_ref()).and_then(|file| described(&file)) {
@@ -161,7 +175,7 @@ pub(super) fn saved_backup(path: &str) -> RecoveryEvidence {
     remains
 }
 
-/// What a backup holds, with its key count and date.
+/// Reads a backup's contents, and adds its key count and the time from its file name.
 fn described(file: &UnpackedBackup) -> Result<Contents, Finding> {
     let mut contents = contents(file.path())?;
     contents.facts.keys = file.scan(count_keys).ok();
@@ -181,6 +195,7 @@ pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec
     let (wal_dir, quota) = (wal_dir.as_deref(), args.quota_backend_bytes);
     let replay =
         Replay { data_dir: dir, wal_dir, etcd: &args.etcd, quota, may_link: args.may_link };
+
     let found = block_on(until_interrupted(async {
         Ok(match &args.out {
             Some(file) => {
@@ -192,6 +207,7 @@ pub(super) fn salvage_disk(args: &Salvage, console: Console) -> Result<Exit, Vec
             None => replay.in_place().await?,
         })
     }))?;
+
     console.report(possible_loss(&found).as_slice());
     let disk = found.disk;
     console.note(format!(

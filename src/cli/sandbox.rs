@@ -43,6 +43,7 @@ fn status(folder: &Path) -> String {
         let state = pid.map_or("ended".to_owned(), |pid| format!("pid {}", pid.as_raw_nonzero()));
         lines.push(Text::from(format!("{member:<12} {host:<16} {state}")));
     }
+
     if lines.is_empty() {
         lines.push(format!("There is no sandbox in {}.", folder.display()).into());
     }

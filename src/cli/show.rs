@@ -35,9 +35,10 @@ fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
         let message = "the list of runs is printed as text or JSON: for other formats, name a plan";
         return Err(Finding::error(code::USAGE, message).into());
     }
+
     let mut runs = Vec::new();
     let mut paths = journals::all()?;
-    // A journal has whole seconds, in which two runs may begin.
+    // Journal times are in whole seconds, so the file times order runs that began in the same second.
     paths.sort_by_key(|path| path.metadata().and_then(|file| file.modified()).ok());
     for path in paths {
         // A run that did not get the lock leaves an empty journal.
@@ -50,6 +51,7 @@ fn list(args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
         }
     }
     runs.sort_by(|one, other| one.started_at.cmp(&other.started_at));
+
     if args.output.format == Format::Json {
         let document = json!({ "formatVersion": OUTPUT_VERSION, "runs": runs });
         return console.print_json(&format!("{document:#}\n"));
@@ -76,11 +78,12 @@ fn plan(
     }
 }
 
-/// As text, a journal is its entries. In any other format, it is the plan that it holds.
+/// Shows a journal: its entries in the text format, and its plan in any other format or with `--verbose`.
 fn journal(path: &Path, args: &Show, console: Console) -> Result<Exit, Vec<Finding>> {
     let file::Journal { lines, unreadable } = file::journal(path)?;
     let is_text = args.output.format == Format::Text;
     let asks_for_plan = !is_text || args.output.verbose || !args.output.write.is_empty();
+
     let exit = match lines.iter().rev().find_map(|line| line.plan.as_deref()) {
         // Entries of format 1 refer to the steps of their plan, so it is always shown.
         Some(text) if asks_for_plan || format1::is_format_of(text) => {
@@ -92,9 +95,11 @@ fn journal(path: &Path, args: &Show, console: Console) -> Result<Exit, Vec<Findi
             return Err(Finding::error(code::USAGE, message).into());
         }
     };
+
     if is_text {
         console.print(&entries(&lines))?;
     }
+
     if let Some(first) = unreadable.first() {
         let count = counted(unreadable.len(), "line");
         let message = format!("cannot read {count} of `{}`", path.display());

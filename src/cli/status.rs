@@ -34,11 +34,13 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
     if fleet::is_many(&args.file, args.recursive) {
         return run_for_many(args, console);
     }
+
     let wanted = args.file.first().map(|path| hosts::topology_with_login(path, &args.login));
     let wanted = wanted.transpose()?;
     let wanted = wanted.as_ref();
     let login = &args.login;
     let topology = wanted.map(|wanted| &wanted.topology);
+
     block_on(async {
         let (cluster, route) =
             &args.connection.reach(wanted, &login.ssh, login.hosts, console).await?;
@@ -46,6 +48,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
         let source = HostSource { login, wanted, route, endpoints, skips_unlisted: true, console };
         let cluster = cluster.as_ref().map_err(Clone::clone);
+
         if let Some(interval) = args.watch {
             let watching = watch(cluster?, wanted, interval.0, args, console);
             return until_interrupted(Box::pin(watching)).await.or_else(|findings| {
@@ -53,6 +56,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 if is_ended { Ok(Exit::Done) } else { Err(findings) }
             });
         }
+
         let examined = match &cluster {
             Ok(cluster) => examine(*cluster, topology, args.check_data).await,
             Err(why) => Err(why.clone().into()),
@@ -65,9 +69,11 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                     (examined.verdict(&Evidence::default()), examined.evidence);
                 let incidents = verdict.incidents.iter_mut().map(|it| &mut it.finding);
                 evidence.sites().adapt_help(incidents.chain(&mut verdict.risks).chain(&mut why));
+
                 apply.overrule(&mut verdict);
                 apply.withdraw_hints(&mut why);
-                // The causes on the hosts replace the guesses, and only the text shows them.
+                // The causes found on the hosts replace the guesses in the hints. Only the text format shows those
+                // causes.
                 if verdict.has_a_cause
                     && !verdict.incidents.is_empty()
                     && args.format == StatusFormat::Text
@@ -76,16 +82,19 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                         guess.help.clear();
                     }
                 }
+
                 print_only_hosts(&apply, verdict, args.format, console)?;
                 return Err(why);
             }
             status => status.map_err(|why| unfinished::explain(why, wanted))?,
         };
+
         let (cluster, live) = (cluster?, status.live.clone());
         if login.hosts {
             let examined = source.examine(Some(&status.live)).await?;
             let (mut verdict, sites) =
                 (examined.verdict(&status.evidence()), examined.evidence.sites());
+
             // An unfinished restore has also worked on the hosts of the members that have yet to join.
             let may_restore = |it: &HostFacts| it.api_server.is_some() || !it.data.aside.is_empty();
             let reads_more = sites.0.iter().any(|site| site.facts().is_ok_and(may_restore))
@@ -96,6 +105,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             } else {
                 sites.clone()
             };
+
             let apply = unfinished::in_cluster(wanted, &status, all_sites, cluster).await;
             apply.overrule(&mut verdict);
             status = status.with_hosts(&sites);
@@ -103,6 +113,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
             // A crash loop belongs in the report, whose table may show that member as healthy.
             let crash_loops = verdict.risks.extract_if(.., |risk| risk.code == code::CRASH_LOOP);
             status.warnings.extend(crash_loops.map(Finding::into_warning));
+
             let own = status.findings.iter_mut().chain(&mut status.warnings);
             sites.adapt_help(own.chain(&mut verdict.risks));
             status.check_advice(&examined.topology, &examined.request, Some((sites, &mut verdict)));
@@ -114,6 +125,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
                 &unfinished::in_cluster(wanted, &status, Sites::default(), cluster).await,
             );
         }
+
         console.report(status.data.warning().as_slice());
         match args.format {
             StatusFormat::Text => console.print(&as_text(&status, args.verbose, console))?,
@@ -127,7 +139,7 @@ pub(super) fn run(args: &args::Status, console: Console) -> Result<Exit, Vec<Fin
     })
 }
 
-/// One line for each cluster.
+/// Prints the status of several clusters: one line each, or their metrics.
 fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = Fleet::read(&args.file, args.recursive)?;
     fleet.name_skipped(console);
@@ -137,6 +149,7 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
         (args.watch.is_some(), "--watch"),
         (args.login.hosts, "--hosts"),
     ])?;
+
     let examining = files.iter().map(|file| Box::pin(examine_file(file, args, console)));
     let mut all = block_on(async { Ok(fleet::concurrently(examining).await) })?;
     add_duplicates(&mut all, &files, &fleet);
@@ -159,6 +172,7 @@ fn run_for_many(args: &args::Status, console: Console) -> Result<Exit, Vec<Findi
         }
         StatusFormat::Prometheus => return console.print(&FileStatus::metrics(&all)),
     }
+
     Ok(Exit::worst(&all.iter().map(exit_of).collect::<Vec<_>>()))
 }
 
@@ -173,16 +187,19 @@ async fn examine_file(file: &FleetFile, args: &args::Status, console: Console) -
         }
         Ok(with_checked_advice(status, Some(wanted)))
     };
+
     let status = examining.await;
     let name = file.wanted().ok().map(|wanted| wanted.topology.cluster.name.clone());
     FileStatus { file: file.path.display().to_string(), name, status, alarms }
 }
 
+/// Adds a finding to the status of each cluster that several files describe.
 fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
     let observed = files.iter().zip(&*all);
     let observed =
         observed.filter_map(|(file, seen)| Some((*file, &seen.status.as_ref().ok()?.live)));
     let duplicates = fleet.duplicates(&observed.collect::<Vec<_>>());
+
     for (file, seen) in files.iter().zip(all) {
         let Some(finding) = duplicates.finding(file) else { continue };
         match &mut seen.status {
@@ -192,6 +209,7 @@ fn add_duplicates(all: &mut [FileStatus], files: &[&FleetFile], fleet: &Fleet) {
     }
 }
 
+/// Checks the status's hints against the planner, if it has any.
 fn with_checked_advice(mut status: Status, file: Option<&Wanted>) -> Status {
     if status.findings.iter().chain(&status.warnings).any(|finding| !finding.help.is_empty()) {
         let live = &status.live.clone();
@@ -205,6 +223,7 @@ fn with_checked_advice(mut status: Status, file: Option<&Wanted>) -> Status {
 fn as_text(status: &Status, verbose: bool, console: Console) -> String {
     let mut report = status.report();
     console.invocation.complete(&mut report.findings);
+
     let is_latest = report.findings.iter().all(|it| it.code != code::UNFINISHED_APPLY);
     if let Some(last) = status.live.last_apply.as_ref().filter(|last| last.finished && is_latest) {
         let (plan, by) = (last.plan_id.as_str(), last.by.as_str());
@@ -214,6 +233,7 @@ fn as_text(status: &Status, verbose: bool, console: Console) -> String {
         let (when, what) = (when.unwrap_or_default(), what.unwrap_or_default());
         report.notes.push(format!("Last apply: plan {plan}, by {by}{when}{what}.").into());
     }
+
     report.sections.extend(status.certificate_table().filter(|_| verbose));
     text(&report, Depth::Normal)
 }
@@ -222,6 +242,7 @@ fn exit(status: &Status) -> Exit {
     if !status.findings.is_empty() {
         return Exit::Refused;
     }
+
     // A single voter has no other member to be compared with.
     let is_unproven =
         status.verification.as_ref().is_some_and(|verification| verification.agreement.is_none());
@@ -250,6 +271,7 @@ fn print_only_hosts(
         apply.report_in(&mut risks, Severity::Warning);
     }
     warn_of_hosts(hosts, risks, console);
+
     match format {
         StatusFormat::Text => {
             let mut report = HostStatus::report(hosts);
@@ -279,6 +301,7 @@ async fn watch(
     let topology = wanted.map(|wanted| &wanted.topology);
     let is_screen = console.can_redraw && io::stdout().is_terminal();
     let mut last = String::new();
+
     while Console::has_reader() {
         let mut status = examine(cluster, topology, false)
             .await
@@ -289,6 +312,7 @@ async fn watch(
                 &unfinished::in_cluster(wanted, status, Sites::default(), cluster).await,
             );
         }
+
         if args.format == StatusFormat::Json {
             console.print_json(&json_line(&status))?;
         } else {
@@ -304,6 +328,7 @@ async fn watch(
             }
             last = page;
         }
+
         sleep(interval).await;
     }
     Ok(Exit::Done)

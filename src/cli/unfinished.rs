@@ -1,4 +1,4 @@
-//! Puts together what a command knows of an unfinished apply, with its history from the journals of this machine.
+//! Collects the evidence of an unfinished apply, and adds its history from the journals on this machine.
 
 use std::cmp::Reverse;
 use std::fs;
@@ -21,7 +21,7 @@ use crate::report::Status;
 use crate::report::runs::{action_line, change};
 use crate::topology::Topology;
 
-/// The unfinished apply of a cluster that answers.
+/// Collects the evidence of an unfinished apply from a cluster that answers.
 pub(super) async fn in_cluster(
     file: Option<&Wanted>,
     status: &Status,
@@ -33,7 +33,7 @@ pub(super) async fn in_cluster(
     with_history(Box::pin(work.with_keys(cluster)).await)
 }
 
-/// The unfinished apply of a cluster of which only the hosts can be seen.
+/// Collects the evidence of an unfinished apply from the hosts, when no member answers.
 pub(super) fn on_hosts(file: Option<&Wanted>, hosts: &ExaminedHosts) -> UnfinishedApply {
     let mut work = work(file, None, hosts.evidence.sites());
     if let Some(recording) = hosts.move_of_only_voter.clone() {
@@ -53,7 +53,8 @@ pub(super) fn explain(mut why: Vec<Finding>, file: Option<&Wanted>) -> Vec<Findi
     why
 }
 
-/// The evidence without the cluster's keys.
+/// Bundles the file, the observation and the hosts as evidence of unfinished work. Does not read etcdplan's keys in the
+/// cluster.
 pub(super) fn work(
     file: Option<&Wanted>,
     live: Option<&Observation>,
@@ -69,7 +70,8 @@ pub(super) fn work(
     }
 }
 
-/// Adds the run that is going on here, or else the one that the cluster or the hosts show as unfinished.
+/// Adds the matching run from this machine's journals: one that is still running, else the one that is recorded as
+/// unfinished, else the latest if it replaces the cluster.
 pub(super) fn with_history(work: UnfinishedWork) -> UnfinishedApply {
     let in_file = work.file.iter().flat_map(|it| &it.members).flat_map(|it| &it.peer_urls);
     let listed = work.live.iter().flat_map(|it| &it.members).flat_map(|it| &it.peer_urls);
@@ -120,6 +122,7 @@ fn read(path: &Path) -> Option<(Document, LocalRun)> {
         Some(Some(code::STOPPED_AS_ASKED)) => "was stopped on purpose by `--until`",
         Some(Some(code)) => &format!("failed with {code}"),
     };
+
     let step = last_action.map_or("none".to_owned(), |action| action_line(Some(&plan), action));
     let summary = [
         format!("the run on this machine ({}) {how}; last step begun: {step}", change(&plan)),

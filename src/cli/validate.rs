@@ -20,6 +20,7 @@ pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding
     if args.format != ValidateFormat::Json {
         console.report(&all);
     }
+
     for read in &fleet.files {
         let file = Text::from(read.path.display());
         let (mut verdict, mut findings) = match &read.contents {
@@ -36,6 +37,7 @@ pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding
             verdict = "refused";
             findings.push(refusal);
         }
+
         // Every file that extends a shared file has the findings of that file.
         findings.retain(|finding| finding.at.is_empty() || !all.contains(finding));
         match args.format {
@@ -51,6 +53,7 @@ pub(super) fn run(args: &Validate, console: Console) -> Result<Exit, Vec<Finding
         }
         all.extend(findings);
     }
+
     if args.format == ValidateFormat::Json {
         let document = json!({ "findings": all, "diagnostics": diagnostics(&all) });
         console.print_json(&format!("{document:#}\n"))?;

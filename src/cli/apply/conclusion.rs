@@ -1,4 +1,4 @@
-//! What `apply` prints at its end.
+//! The final output of `apply`: the result, or how to continue or back out.
 
 use crate::apply::ending::{Ending, Outcome, Shortfall};
 use crate::apply::session::aftermath::Aftermath;
@@ -51,9 +51,11 @@ pub(super) fn conclude(
             return Ok(());
         }
     };
+
     if plan.purpose() == Purpose::Destroy {
         name_data_left(plan, machines, console);
     }
+
     console.note("");
     // The cluster shows that a member has stopped, but only its host shows that it stays down.
     let is_by_hand = plan.steps.iter().any(|step| step.by == Performer::Hand);
@@ -63,6 +65,7 @@ pub(super) fn conclude(
         "is stopped and disabled"
     };
     console.note(state(plan, outcome.standing, if_destroyed));
+
     console.report(&ending.aftermath.warnings);
     print_outcome(plan, outcome, ending.has_acted, console)?;
     warn_of_the_lost(plan, console);
@@ -70,7 +73,7 @@ pub(super) fn conclude(
     Ok(())
 }
 
-/// The cluster's standing in words. A cluster that is being destroyed is described as `if_destroyed`.
+/// Describes the cluster's voters and fault tolerance. A plan that destroys the cluster uses `if_destroyed` instead.
 fn state(plan: &Document, standing: Option<Standing>, if_destroyed: &str) -> String {
     let cluster = &plan.topology.cluster.name;
     match standing {
@@ -80,7 +83,7 @@ fn state(plan: &Document, standing: Option<Standing>, if_destroyed: &str) -> Str
     }
 }
 
-/// Prints the verdict, the last line of a run, and the findings that qualify them.
+/// Prints the result of a complete run: its findings, its verification, the summary line, and any remaining problem.
 fn print_outcome(
     plan: &Document,
     outcome: &Outcome,
@@ -89,6 +92,7 @@ fn print_outcome(
 ) -> Result<(), Vec<Finding>> {
     console.report(&outcome.findings);
     let verdict = outcome.verdict.as_ref().map(|line| format!("{line}\n")).unwrap_or_default();
+
     let Summary { add, change, destroy, .. } = plan.summary;
     let last_line = if has_acted {
         format!("Apply complete! {add} added, {change} changed, {destroy} destroyed.")
@@ -99,7 +103,7 @@ fn print_outcome(
     console.print(&format!("{verdict}{last_line}\n{but}")).map(drop)
 }
 
-/// What is wrong although every step is done.
+/// Describes the problem that remains although every step is done, if there is one.
 pub(super) fn reservation(outcome: &Outcome) -> Option<&'static str> {
     Some(match (outcome.shortfall, outcome.alarms.first()) {
         (Some(Shortfall::DifferentData), _) => DIFFERENT_DATA,
@@ -128,10 +132,12 @@ fn say_how_to_continue(
     for (number, step) in (1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }
-    // The same command would fail again, and the error has the one that works.
+
+    // With a stuck lock, the same command would fail again. The error's hint has the command that works.
     if !ending.is_ended_by(code::STUCK_LOCK) {
         console.note(format!("To continue: `{}`", next_command(plan, done, args, console)));
     }
+
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
     let restarts_members = plan.is_recovery() && plan.goal().id == plan.base.cluster_id;
     let next = plan.steps.get(done).filter(|step| restarts_members && step.op().starts());
@@ -161,7 +167,7 @@ fn say_how_to_continue(
     }
 }
 
-/// Prints which members have the change, and what undoes it.
+/// Prints which members have the change, and how to undo it.
 fn say_how_to_back_out(plan: &Document, aftermath: &Aftermath, console: Console) {
     let Some(reach) = &aftermath.reach else { return };
     let groups = [
@@ -188,6 +194,7 @@ fn say_how_to_back_out(plan: &Document, aftermath: &Aftermath, console: Console)
     }
 }
 
+/// Builds the command that continues a run that stopped after `done` steps.
 fn next_command(plan: &Document, done: usize, args: &Apply, console: Console) -> String {
     // Once the quorum is back, `--restart` would restart the members that this run has started.
     if plan.is_recovery() && !args.requests.restart.is_empty() {
@@ -200,7 +207,8 @@ fn next_command(plan: &Document, done: usize, args: &Apply, console: Console) ->
     console.invocation.command_line(&["apply"], left_out)
 }
 
-/// Warns that the lost members must be assumed to still have the old cluster's data and settings.
+/// After a recovery that changed the cluster id, warns never to start the lost members: they may still have the old
+/// cluster's data and settings.
 fn warn_of_the_lost(plan: &Document, console: Console) {
     let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
     if !names.is_empty() && plan.goal().id != plan.base.cluster_id {

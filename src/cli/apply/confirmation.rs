@@ -15,7 +15,8 @@ use crate::plan::outline::{outline, restores_backup};
 use crate::plan::purpose::Purpose;
 use crate::report::concerns_data_or_tls;
 
-/// Checked even if nothing would change, so that a pipeline fails now and not on its first real change.
+/// Fails if this apply may need a prompt and cannot show one. This is checked even if nothing would change, so that a
+/// pipeline fails now and not on its first real change.
 pub(super) fn check_can_ask(args: &Apply, console: Console) -> Result<(), Finding> {
     if args.pause && !console.can_ask {
         let message = "`--pause` needs a terminal: to stop after a step, pass `--until`";
@@ -28,10 +29,12 @@ pub(super) fn check_can_ask(args: &Apply, console: Console) -> Result<(), Findin
     Ok(())
 }
 
+/// Gets every confirmation that a plan needs, from the flags or from prompts.
 pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result<(), Finding> {
     if plan.purpose() == Purpose::Destroy {
         return confirm_destruction(&plan.topology.cluster.name, args, console);
     }
+
     let is_confirmed = |name: &str| args.confirm_lost.iter().any(|confirmed| confirmed == name);
     let unconfirmed = || plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost));
     let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
@@ -44,13 +47,15 @@ pub(super) fn confirm(plan: &Document, args: &Apply, console: Console) -> Result
         .details(unconfirmed().map(unseen))
         .help(format!("if these members are gone permanently, pass `{flags}`")));
     }
+
     for lost in unconfirmed() {
         ask(&[unseen(lost)], "If it is gone permanently,", &[lost], console)?;
     }
     confirm_all([plan].into_iter(), args, console)
 }
 
-/// Asks once: for the name of the last cluster that loses a member, data or writes, and otherwise for `yes`.
+/// Confirms all plans with one prompt, unless `--yes` is given. If any cluster loses a member, data or writes, the
+/// operator must type the name of the last such cluster instead of `yes`.
 pub(super) fn confirm_all<'p>(
     plans: impl Iterator<Item = &'p Document>,
     args: &Apply,
@@ -60,6 +65,7 @@ pub(super) fn confirm_all<'p>(
     if args.yes || plans.is_empty() {
         return Ok(());
     }
+
     let name = |plan: &&'p Document| plan.topology.cluster.name.as_str();
     let answers = match plans.iter().rfind(|plan| needs_name(plan)) {
         Some(plan) => vec![name(plan)],
@@ -80,11 +86,13 @@ pub(super) fn agrees_to_drop(args: &Apply, console: Console) -> bool {
         && ask(&lines, "To abandon that work,", &["abandon"], console).is_ok()
 }
 
-/// One prompt covers several clusters, but not a danger to data or TLS that has come up since.
+/// Refuses a plan with a warning about data or TLS that is not among the `confirmed` findings. The single prompt for
+/// several clusters does not cover a danger that appeared after it.
 pub(super) fn check_was_confirmed(plan: &Document, confirmed: &[Finding]) -> Result<(), Finding> {
     let is_new =
         |finding: &&Finding| confirmed.iter().all(|known| known.message != finding.message);
     let grave = plan.findings.iter().filter(|finding| concerns_data_or_tls(finding));
+
     let refusal = Finding::refusal(
         "E0525",
         "this cluster has a new warning about its data or TLS, so it was not changed",
@@ -94,7 +102,7 @@ pub(super) fn check_was_confirmed(plan: &Document, confirmed: &[Finding]) -> Res
     if refusal.details.is_empty() { Ok(()) } else { Err(refusal) }
 }
 
-/// What a plan does, and what it costs.
+/// Summarizes a plan for the prompt: its changes, and any loss of data, writes or fault tolerance.
 fn summary(plan: &Document) -> String {
     let cost = loss(plan).or_else(|| {
         let is_tight = plan.summary.min_can_lose == 0 && plan.base.standing().can_lose() > 0;
@@ -107,11 +115,12 @@ fn summary(plan: &Document) -> String {
         .to_owned()
 }
 
+/// Whether the operator must confirm this plan by typing the cluster's name.
 fn needs_name(plan: &Document) -> bool {
     loss(plan).is_some() || !plan.turnover().leaving.is_empty()
 }
 
-/// The data or the writes that a plan gives up.
+/// Describes the data loss and the write outage that a plan causes, if any.
 fn loss(plan: &Document) -> Option<String> {
     let stops_writes =
         plan.summary.min_can_lose < 0 && (plan.base.serves() || plan.base.standing().has_quorum());
@@ -131,12 +140,14 @@ fn loss(plan: &Document) -> Option<String> {
         (plan.steps.iter().any(deletes), "The old data is deleted."),
         (plan.has_step(|op| matches!(op, Op::Compact { .. })), "Old revisions are discarded."),
     ];
+
     let losses: Vec<_> =
         losses.into_iter().filter_map(|(applies, words)| applies.then_some(words)).collect();
     (!losses.is_empty()).then(|| losses.join(" "))
 }
 
-/// `--yes` may stand in a script that is run with another file, so it does not replace the name.
+/// Requires the cluster's name, from `--confirm-destroy` or a prompt. `--yes` is not enough, because a script that
+/// contains it may be run with a different file.
 fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<(), Finding> {
     match &args.confirm_destroy {
         Some(name) if name == cluster => Ok(()),
@@ -161,7 +172,7 @@ fn confirm_destruction(cluster: &str, args: &Apply, console: Console) -> Result<
     }
 }
 
-/// The prompt shows the first of the `answers`.
+/// Prints `lines`, and fails unless the operator types one of the `answers`. The prompt shows only the first answer.
 fn ask(lines: &[String], lead: &str, answers: &[&str], console: Console) -> Result<(), Finding> {
     let (console, answer) =
         (Console { is_quiet: false, ..console }, answers.first().unwrap_or(&"yes"));
@@ -169,17 +180,20 @@ fn ask(lines: &[String], lead: &str, answers: &[&str], console: Console) -> Resu
     if !io::stdout().is_terminal() {
         thread::sleep(Duration::from_millis(200));
     }
+
     console.note("");
     for line in lines {
         console.note(line);
     }
+
     let mut typed = console.ask(format!("{lead} type `{answer}`")).unwrap_or_default();
-    // The operator has agreed out of habit, and need not wait for the plan a second time.
+    // Ask again if the operator typed `yes` out of habit, so that they need not wait for a new plan.
     if !answers.contains(&&*typed) && matches!(&*typed.to_lowercase(), "y" | "yes") {
         typed = console
             .ask(format!("Only `{answer}` is accepted. To continue, type it"))
             .unwrap_or_default();
     }
+
     if answers.contains(&&*typed) {
         return Ok(());
     }

@@ -1,4 +1,5 @@
-//! `apply --format json`: prints exactly one result for each cluster, however the command ends short of a kill.
+//! Collects the results of `apply`. With `--format json`, it prints exactly one for each cluster, even after an error
+//! or a signal, unless the process is killed.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{process, thread};
@@ -23,7 +24,7 @@ pub(in crate::cli) enum Form {
     Document,
     /// One line of JSON for each cluster.
     Lines,
-    /// Not at all: only a rollout reads them.
+    /// The results are not printed. Only a rollout reads them.
     Text,
 }
 
@@ -31,25 +32,28 @@ pub(in crate::cli) enum Form {
 struct State {
     form: Form,
     results: Vec<ApplyResult>,
-    /// The index of the cluster whose turn it is.
+    /// The index of the cluster that is being applied.
     turn: Option<usize>,
     phase: Phase,
-    /// Whether a signal has come during a run, so that no other cluster may have its turn.
+    /// Whether a signal has arrived. If so, no further cluster is applied.
     is_cancelled: bool,
 }
 
+/// The phase of the command, which decides how a signal is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// Before the run and after it, a signal ends the program at once.
     Idle,
     /// The run handles signals itself.
     Running,
-    /// Nothing more is waited for.
+    /// The command only has its results left to report. A signal does not end it, and the cluster is not observed
+    /// again.
     Ending,
 }
 
 impl Recorder {
-    /// A thread of its own waits for signals, because this one may be waiting for the answer to a prompt.
+    /// Creates the recorder, and starts a thread that handles signals. The calling thread cannot handle them, because
+    /// it may be blocked on a prompt.
     pub(in crate::cli) fn start(
         form: Form,
         expected_id: Option<String>,
@@ -59,12 +63,14 @@ impl Recorder {
         let state = State { form, results, turn: Some(0), phase: Phase::Idle, is_cancelled: false };
         let state = Mutex::new(state);
         let recorder: &Self = Box::leak(Box::new(Self(state)));
+
         let failed = |error| Finding::error("E0002", error);
         let runtime = Builder::new_current_thread().enable_io().build().map_err(failed)?;
         let listen = |kind| runtime.block_on(async { signal(kind) }).map_err(failed);
         let mut interrupt = listen(SignalKind::interrupt())?;
         let mut terminate = listen(SignalKind::terminate())?;
         let mut hang_up = listen(SignalKind::hangup())?;
+
         thread::spawn(move || {
             runtime.block_on(async {
                 loop {
@@ -77,10 +83,11 @@ impl Recorder {
                 }
             })
         });
+
         Ok(recorder)
     }
 
-    /// For the text output of one cluster: it records nothing, and leaves signals alone.
+    /// Creates a recorder that records nothing and handles no signals, for the text output of one cluster.
     pub(super) const fn unused() -> Self {
         Self(Mutex::new(State {
             form: Form::Text,
@@ -96,6 +103,7 @@ impl Recorder {
         (state.results, state.turn) = (results, None);
     }
 
+    /// Makes the cluster at `index` the current one, whose result `record` updates.
     pub(super) fn begin_turn(&self, index: usize) {
         let mut state = self.state();
         let count = state.results.len().max(index + 1);
@@ -107,7 +115,7 @@ impl Recorder {
         self.state().turn = None;
     }
 
-    /// From now on, a signal does not keep the command from saying how far it has come.
+    /// Marks the end of all applies. From now on, a signal does not stop the command from reporting its results.
     pub(in crate::cli) fn end_turns(&self) {
         self.state().phase = Phase::Ending;
     }
@@ -116,6 +124,7 @@ impl Recorder {
         self.state().is_cancelled
     }
 
+    /// Updates the result of the cluster that is being applied, if there is one.
     pub(super) fn record(&self, change: impl FnOnce(&mut ApplyResult)) {
         let turn = self.state().turn;
         if let Some(index) = turn {
@@ -133,7 +142,7 @@ impl Recorder {
         self.state().phase = Phase::Running;
     }
 
-    /// `is_aborted`: the operator has asked to stop waiting.
+    /// Marks the end of one cluster's run. `is_aborted` means that the operator pressed Ctrl-C a second time.
     pub(super) fn end_run(&self, is_aborted: bool) {
         let mut state = self.state();
         let is_over = is_aborted
@@ -142,7 +151,7 @@ impl Recorder {
         state.phase = if is_over { Phase::Ending } else { Phase::Idle };
     }
 
-    /// Whether the cluster is to be observed once more.
+    /// Whether the cluster should be observed again, to record its final health in the result.
     pub(super) fn needs_health(&self) -> bool {
         let state = self.state();
         state.phase == Phase::Idle && state.turn.is_some()
@@ -151,12 +160,13 @@ impl Recorder {
     pub(super) fn print(&self, exit: Exit, console: Console) {
         self.end_turns();
         self.record(|result| result.set_exit(exit));
-        // The exit code says what has happened to the cluster, even if nobody gets the result.
+        // The exit code describes the cluster, so a failure to print the result does not change it.
         let printed = self.state().print(exit, console);
         console.report(&printed.err().unwrap_or_default());
     }
 
-    /// Without a recorder, the signal itself would end the program.
+    /// Records a signal. In the idle phase, also prints the results and exits, since the signal would end a program
+    /// that has no recorder.
     fn exit_if_idle(&self, console: Console) {
         let mut state = self.state();
         state.is_cancelled = true;

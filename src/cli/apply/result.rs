@@ -19,7 +19,7 @@ use crate::plan::purpose::Purpose;
 use crate::report::rollout::Turn;
 use crate::report::{OUTPUT_VERSION, bare, checked_title};
 
-/// How an apply has ended. Fields and values are only ever added.
+/// The result of an apply to one cluster. Later releases may add fields and values, but never remove any.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::cli) struct ApplyResult {
@@ -33,7 +33,7 @@ pub(in crate::cli) struct ApplyResult {
     /// The topology file. Like the name and the ids, it is `null` if no plan was made.
     file: Option<String>,
     cluster_name: Option<String>,
-    /// For a recovery or a new cluster, the id that the plan gives it.
+    /// The id of the cluster. For a recovery or a new cluster, this is the id that the plan gives it.
     #[serde(rename = "clusterID")]
     cluster_id: Option<ClusterId>,
     #[serde(rename = "planID")]
@@ -49,16 +49,16 @@ pub(in crate::cli) struct ApplyResult {
     steps_left: Vec<StepName>,
     /// The errors, refusals and warnings of the plan and of the run.
     findings: Vec<Finding>,
-    /// The cluster afterwards. It is `null` if it was not seen then.
+    /// The health of the cluster after the apply, or `null` if it was not observed then.
     cluster: Option<ClusterHealth>,
-    /// A rollout goes on from these two.
+    /// The plan of this apply. A rollout uses it and `live`, the final observation, to decide whether to continue.
     #[serde(skip)]
     pub(super) plan: Option<Document>,
     #[serde(skip)]
     pub(super) live: Option<Observation>,
 }
 
-/// What has become of the change.
+/// How the apply ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 enum Outcome {
@@ -68,9 +68,9 @@ enum Outcome {
     Destroyed,
     /// There was nothing to do. The cluster may still be unhealthy.
     Unchanged,
-    /// No step is left, but the cluster is not as the plan has promised, as with a new alarm.
+    /// No step is left, but the cluster is not in the planned state. For example, it has a new alarm.
     FellShort,
-    /// The run has stopped before its end, also at the step of `--until`.
+    /// The run stopped before its end. This includes a stop requested with `--until`.
     Stopped,
     /// A rule forbids the plan. Nothing was changed.
     Refused,
@@ -78,7 +78,7 @@ enum Outcome {
     Stale,
     /// There was an error, and nothing was changed.
     Failed,
-    /// Of several clusters, another one has ended the command. Nothing was changed in this one.
+    /// The command was given several clusters, and ended before it reached this one. This cluster was not changed.
     NotReached,
     /// A signal has ended the command, and nothing was changed.
     #[default]
@@ -87,17 +87,17 @@ enum Outcome {
 
 #[derive(Debug, Serialize, JsonSchema)]
 struct StepName {
-    /// Its number in the plan.
+    /// The number of the step in the plan.
     id: usize,
     member: Name,
-    /// Words for people, which may change.
+    /// A description of the step for people to read. Its wording may change.
     title: String,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 struct ClusterHealth {
-    /// Whether it has a leader, a voter that serves, and no alarm.
+    /// Whether the cluster has a leader, a voter that serves requests, and no alarm.
     takes_writes: bool,
     alarms: Vec<AlarmKind>,
     standing: Standing,
@@ -107,20 +107,20 @@ struct ClusterHealth {
 #[derive(Debug, Serialize, JsonSchema)]
 struct MemberHealth {
     id: MemberId,
-    /// It is `null` until the member has started.
+    /// The name of the member, or `null` until it has started.
     name: Option<Name>,
     role: Role,
     health: Health,
 }
 
 impl ApplyResult {
-    /// The result if a signal came now.
+    /// Creates a result with the outcome `Interrupted`, which is correct if a signal arrives before anything is done.
     pub(super) fn new(expected_id: Option<String>) -> Self {
         let exit_code = Exit::Interrupted.code();
         Self { format_version: OUTPUT_VERSION, exit_code, expected_id, ..Self::default() }
     }
 
-    /// The result of one of several clusters, before its turn.
+    /// Creates the result of a cluster that the rollout has not reached yet.
     pub(super) fn not_reached(file: &Path, plan: &Result<Document, Vec<Finding>>) -> Self {
         let file = Some(file.to_string_lossy().into_owned());
         let mut result = Self { outcome: Outcome::NotReached, file, ..Self::new(None) };
@@ -131,7 +131,7 @@ impl ApplyResult {
         result
     }
 
-    /// For the cluster at which a rollout has stopped, even if its own change is complete.
+    /// Records that the rollout stopped at this cluster, which can happen even if its own change is complete.
     pub(super) fn set_stop(&mut self, exit: Exit, reason: Option<Text>) {
         if self.outcome == Outcome::NotReached {
             self.outcome = Outcome::Interrupted;
@@ -140,13 +140,14 @@ impl ApplyResult {
         self.set_exit(exit);
     }
 
-    /// Gives a cluster that has had no turn the exit code of the command.
+    /// Sets the exit code to that of the whole command, if the rollout never reached this cluster.
     pub(super) fn set_exit_if_not_reached(&mut self, exit: Exit) {
         if self.outcome == Outcome::NotReached {
             self.exit_code = exit.code();
         }
     }
 
+    /// Converts the result for the rollout's report.
     pub(super) fn as_turn(&self, exit: Exit, warnings: Vec<Text>) -> Turn {
         let steps = self.steps_left.iter().filter(|_| self.outcome == Outcome::Stopped);
         Turn {
@@ -193,17 +194,19 @@ impl ApplyResult {
         self.cluster_id = plan.new_cluster().or(plan.base.cluster_id.known());
         self.plan_id = Some(plan.plan_id.clone());
         self.change_id = plan.change_id().map(str::to_owned);
+
         let steps = plan.steps.iter().map(|step| StepName {
             id: step.id,
             member: step.action.member.clone(),
             title: bare(&checked_title(plan, step)),
         });
         self.steps_left = steps.collect();
+
         self.add_findings(&plan.findings);
         self.plan = Some(plan.clone());
     }
 
-    /// For a plan that needs no run.
+    /// Records the outcome of a plan that needs no run: unchanged, unless the members hold different data.
     pub(super) fn set_unchanged(&mut self, plan: &Document, exit: Exit) {
         self.outcome = Outcome::Unchanged;
         if plan.requires().divergence.is_some() {
@@ -212,11 +215,12 @@ impl ApplyResult {
         self.set_exit(exit);
     }
 
-    /// `done` counts the steps of a run that has stopped early.
+    /// Records how the run ended. If it stopped early, `done` is the number of completed steps.
     pub(super) fn set_ending(&mut self, plan: &Document, ending: &Ending, done: usize) {
         let all = self.steps_left.len();
         let done = if ending.result.is_ok() { all } else { done.min(all) };
         self.steps_done = self.steps_left.drain(..done).collect();
+
         self.outcome = match &ending.result {
             Ok(outcome) if outcome.shortfall.is_some() => {
                 self.reason = reservation(outcome).map(Text::from);
@@ -231,10 +235,12 @@ impl ApplyResult {
                 if has_stopped { Outcome::Stopped } else { Outcome::Interrupted }
             }
         };
+
         self.set_exit(ending.exit());
     }
 
-    /// If nothing was changed, the exit code says why.
+    /// Sets the exit code, and derives the outcome from it if none was recorded. An incomplete change without a reason
+    /// gets that of its first error or refusal.
     pub(super) fn set_exit(&mut self, exit: Exit) {
         self.exit_code = exit.code();
         self.outcome = match (self.outcome, exit) {
@@ -243,12 +249,14 @@ impl ApplyResult {
             (Outcome::Interrupted, Exit::Error | Exit::Usage) => Outcome::Failed,
             (outcome, _) => outcome,
         };
+
         if self.reason.is_none() && !self.is_complete() {
             let cause = self.findings.iter().find(|it| it.severity != Severity::Warning);
             self.reason = cause.map(|cause| cause.message.clone());
         }
     }
 
+    /// Records the cluster's health from the final observation.
     pub(super) fn set_cluster(&mut self, live: &Observation) {
         let has = |disturbance| live.disturbances.contains_key(&disturbance);
         let is_corrupt = has(Disturbance::Corrupt) || has(Disturbance::Inconsistent);
@@ -256,12 +264,14 @@ impl ApplyResult {
             [(AlarmKind::NoSpace, has(Disturbance::NoSpace)), (AlarmKind::Corrupt, is_corrupt)];
         let alarms: Vec<_> =
             alarms.into_iter().filter_map(|(alarm, is_on)| is_on.then_some(alarm)).collect();
+
         let members = live.members.iter().map(|member| MemberHealth {
             id: member.id,
             name: member.name.clone(),
             role: member.role,
             health: member.health,
         });
+
         self.live = Some(live.clone());
         self.cluster = Some(ClusterHealth {
             takes_writes: live.takes_writes(),

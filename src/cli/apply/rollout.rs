@@ -1,4 +1,4 @@
-//! Carries out the verdicts of a rollout: plans all clusters, and gives each its turn.
+//! Carries out a rollout: plans all clusters, and then applies them one at a time, as their verdicts allow.
 
 use std::collections::BTreeSet;
 
@@ -27,38 +27,41 @@ use crate::safety::unfinished_apply;
 /// One cluster of a rollout.
 pub(in crate::cli) struct Stage<'f> {
     pub file: &'f FleetFile,
-    /// Its plan from before the first turn.
+    /// The cluster's initial plan, made before any cluster was changed.
     pub plan: Result<Document, Vec<Finding>>,
     pub target: Target,
     /// The [`LastChange::stamp`] of the cluster, if its record could be read.
     stamp: Option<String>,
+    /// The result of this cluster's apply, once it has run.
     pub turn: Option<Turn>,
-    /// Whether the hosts were checked for that plan, so that any other warning of its turn is new.
+    /// Whether the hosts were checked for `plan`. If so, any additional warning during the apply is new.
     is_checked: bool,
 }
 
-/// A plan, and what the cluster has on record.
+/// A cluster's plan, with the cluster's record of earlier applies.
 pub(in crate::cli) struct Sighting {
     plan: Document,
     last_change: Option<LastChange>,
     stamp: Option<String>,
-    /// The ids of the interrupted changes of which the plan is the rest.
+    /// The ids of the interrupted changes that this plan continues.
     continued: Vec<String>,
     has_different_data: bool,
     is_checked: bool,
 }
 
+/// The clusters of a rollout in order, and its progress through them.
 pub(in crate::cli) struct Rollout<'f> {
     pub stages: Vec<Stage<'f>>,
-    /// The clusters of later jobs, as far as they matter.
+    /// The clusters of later CI jobs. It is empty unless one of this job's clusters may hold them back.
     pub later: Vec<Target>,
-    /// Where it has stopped, and why.
+    /// The index of the cluster at which the rollout stopped, and the reason.
     pub stop: Option<(usize, Cause)>,
-    /// How many clusters are behind it.
+    /// How many clusters the rollout has already handled or skipped.
     passed: usize,
 }
 
 impl<'f> Rollout<'f> {
+    /// Plans all `files` concurrently with `see`, and returns a rollout that has not started.
     pub(in crate::cli) fn survey(
         fleet: &Fleet,
         files: &[&'f FleetFile],
@@ -66,9 +69,11 @@ impl<'f> Rollout<'f> {
     ) -> Result<Self, Vec<Finding>> {
         let tasks = files.iter().map(|file| Box::pin(see(file)));
         let sightings = block_on(async { Ok(fleet::concurrently(tasks).await) })?;
+
         let plans =
             sightings.iter().map(|it| it.as_ref().map(|it| it.plan.clone()).map_err(Clone::clone));
         let plans = with_duplicates(plans.collect(), files, fleet);
+
         let stages = files.iter().zip(plans).zip(sightings).map(|((file, plan), sighting)| {
             let sighting = sighting.ok();
             let stamp = sighting.as_ref().and_then(|it| it.stamp.clone());
@@ -83,6 +88,7 @@ impl<'f> Rollout<'f> {
                 is_checked,
             }
         });
+
         Ok(Self { stages: stages.collect(), later: Vec::new(), stop: None, passed: 0 })
     }
 
@@ -94,7 +100,8 @@ impl<'f> Rollout<'f> {
         self.stages.iter().map(|stage| stage.target.clone()).collect()
     }
 
-    /// The next cluster with an open review. `None`: the rollout is over.
+    /// Advances to the next cluster with an open review, and returns its index. Returns `None` if the rollout has
+    /// finished, has stopped or was cancelled.
     pub(in crate::cli) fn next_turn(&mut self, recorder: &Recorder) -> Option<usize> {
         let verdicts = self.verdicts().into_iter().skip(self.passed);
         self.passed += verdicts.take_while(|verdict| *verdict == Verdict::Pass).count();
@@ -102,8 +109,8 @@ impl<'f> Rollout<'f> {
         (goes_on && self.passed < self.stages.len()).then_some(self.passed)
     }
 
-    /// Plans the next cluster again, and performs only what was shown. A cluster that matches its file has a turn too:
-    /// it may have changed since the survey.
+    /// Plans the next cluster again if its verdict allows, and applies only the change that was shown. This includes a
+    /// cluster that matched its file, because it may have changed since the initial plan.
     pub(in crate::cli) fn take_turn(
         &mut self,
         args: &Apply,
@@ -113,17 +120,20 @@ impl<'f> Rollout<'f> {
         let (index, verdict) = (self.passed, self.verdicts().get(self.passed).copied());
         let is_current = self.stages.iter().take(index + 1).all(|it| !it.target.is_outdated);
         let Some(stage) = self.stages.get_mut(index) else { return };
+
         if verdict == Some(Verdict::Apply) || (verdict == Some(Verdict::Done) && is_current) {
             recorder.begin_turn(index);
             stage.apply(args, recorder, console);
             recorder.end_turn();
         }
+
         if let Some(Verdict::Stop(cause)) = self.verdicts().get(index) {
             self.stop = Some((index, *cause));
         }
         self.passed += 1;
     }
 
+    /// Returns one report row for each cluster.
     pub(in crate::cli) fn rows(&self) -> Vec<Row> {
         let stages = self.stages.iter().zip(self.verdicts()).enumerate();
         let rows = stages.map(|(index, (stage, verdict))| Row {
@@ -147,6 +157,7 @@ impl<'f> Rollout<'f> {
             let is_cut_short = !self.verdicts().into_iter().all(Verdict::is_settled);
             return if is_cut_short { Exit::Partial } else { Exit::Done };
         };
+
         let of_turn = stage.turn.as_ref().map(|turn| turn.exit).filter(|exit| *exit != Exit::Done);
         match cause {
             Cause::Unseen => {
@@ -162,7 +173,7 @@ impl<'f> Rollout<'f> {
 }
 
 impl Stage<'_> {
-    /// Its plan, as a reviewer who sees it now has seen it.
+    /// Returns the record of what this plan shows to a reviewer, or `None` if there is no plan that can be applied.
     pub(in crate::cli) fn shown(&self) -> Option<Shown> {
         let (plan, seen) = self.plan.as_ref().ok().zip(self.target.seen.as_ref())?;
         let (id, footprint) = (plan.change_id()?.to_owned(), Some(seen.footprint.clone()));
@@ -170,11 +181,12 @@ impl Stage<'_> {
         Some(Shown { id, is_change: self.differs(), footprint, stamp, members })
     }
 
+    /// Whether the cluster's plan has changes or is refused.
     pub(in crate::cli) fn differs(&self) -> bool {
         self.target.seen.as_ref().is_some_and(|seen| seen.need != Need::Nothing)
     }
 
-    /// Whether its file is valid, and the cluster could not be observed or does not accept writes.
+    /// Whether the file is valid, but the cluster could not be observed, accepts no writes, or has diverged.
     pub(in crate::cli) fn may_be_down(&self) -> bool {
         self.file.contents.is_ok() && self.target.seen.as_ref().is_none_or(|seen| !seen.is_sound)
     }
@@ -183,20 +195,24 @@ impl Stage<'_> {
         self.plan.as_ref().map_or_else(|why| why, |plan| &plan.findings)
     }
 
+    /// Applies this cluster's file as `apply -f FILE --expect ID --yes` would, and records the result.
     fn apply(&mut self, args: &Apply, recorder: &'static Recorder, console: Console) {
         let (Ok(surveyed), Some(seen)) = (&self.plan, &self.target.seen) else { return };
-        // A comment may have shown more than is left. Then the rest has an id of its own.
+
+        // The comment may have shown more steps than remain. In that case, expect the id of the remaining change.
         let shown = self.target.reviews.first().and_then(|review| review.shown.as_ref());
         let is_accepted =
             |id: &String| !matches!(&seen.need, Need::Change(ids) if !ids.contains(id));
         let id = shown.map(|shown| shown.id.clone()).filter(is_accepted);
         let id = id.unwrap_or_else(|| surveyed.scope().id());
+
         console.note("");
         console.note(format!("== {}", report::code(self.file.path.display())));
         console
             .invocation
             .set_turn(Some((self.file.path.to_string_lossy().into_owned(), id.clone())));
         recorder.record(|result| *result = ApplyResult::new(Some(id.clone())));
+
         let (file, expect) = (vec![self.file.path.clone()], vec![ChangeIds(vec![id])]);
         let args = &Apply { file, expect, yes: true, ..args.clone() };
         let console = Console { final_result: Some(recorder), ..console };
@@ -204,13 +220,14 @@ impl Stage<'_> {
         let exit =
             apply_one(args, confirmed, recorder, console).unwrap_or_else(|why| console.fail(&why));
         console.invocation.set_turn(None);
+
         recorder.record(|result| {
             result.set_exit(exit);
             self.learn(result, exit);
         });
     }
 
-    /// Brings the target up to date after its turn.
+    /// Updates `turn` and `target` with the result of this cluster's apply.
     fn learn(&mut self, result: &ApplyResult, exit: Exit) {
         let known = self.plan.iter().flat_map(|plan| &plan.findings);
         let is_news = |finding: &&Finding| {
@@ -222,6 +239,7 @@ impl Stage<'_> {
         let warnings = result.findings().iter().filter(is_news).map(|it| it.message.clone());
         self.turn = Some(result.as_turn(exit, warnings.collect()));
         self.target.has_failed = !result.is_complete();
+
         if result.is_destroyed() {
             self.target = Target::default();
         } else if let (Some(seen), true) = (self.target.seen.take(), result.is_complete()) {
@@ -241,7 +259,8 @@ impl Stage<'_> {
         }
     }
 
-    /// What is wrong with it. A finding's details may hold secrets, which no forge hides in a comment.
+    /// Describes the cluster's problem in one line, if it has one. A finding's details are omitted: they may hold
+    /// secrets, which GitHub and GitLab do not mask in comments.
     fn trouble(&self) -> Option<Text> {
         if let Some(reason) = self.turn.as_ref().and_then(|turn| turn.reason.clone()) {
             return Some(reason);
@@ -249,6 +268,7 @@ impl Stage<'_> {
         if let Some(cause) = self.findings().iter().find(|it| it.severity != Severity::Warning) {
             return Some(cause.message.clone());
         }
+
         let Some(seen) = &self.target.seen else {
             return self
                 .turn
@@ -261,6 +281,7 @@ impl Stage<'_> {
                 "it has no quorum, has an alarm, or its members hold different data".into(),
             );
         }
+
         let plan = self.plan.as_ref().ok()?;
         let name = |id| plan.base.member(id).map_or_else(|| format!("{id}"), ToString::to_string);
         let lost: BTreeSet<_> = self.target.lost_members().into_iter().map(name).collect();
@@ -271,7 +292,8 @@ impl Stage<'_> {
 }
 
 impl Sighting {
-    /// With `is_for_apply`, the hosts of the steps are checked.
+    /// Plans a file against its live cluster, and reads the record of the last apply. With `is_for_apply`, also checks
+    /// the hosts that the steps touch.
     pub(in crate::cli) async fn live(
         file: &FleetFile,
         is_for_apply: bool,
@@ -281,12 +303,14 @@ impl Sighting {
         let wanted = file.wanted()?;
         let (cluster, machines) =
             (&connection.cluster(Some(wanted), console).await?, &mut wanted.machines(console)?);
+
         let flags =
             EvidenceFlags { checks_hosts: hosts.check_hosts, is_for_apply, skips_hashes: false };
         let (request, patience) =
             (&request(wanted, requests, hosts), wanted.topology.policy.step_timeout.0);
         let plan =
             plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
+
         let last_change = last_apply::change(cluster, &plan.base).await;
         let intent = if plan.needs_run() {
             expected_change_id::unfinished_apply(cluster).await?
@@ -298,10 +322,12 @@ impl Sighting {
             intent.iter().flat_map(|it| it.continued_by(&scope)).map(Scope::id).collect();
         let stamp = last_change.as_ref().ok().map(|last| LastChange::stamp(last.as_ref()));
         let last_change = last_change.unwrap_or_default();
-        // The last apply may have fallen short, and only the hashes would still show that.
+
+        // An unfinished apply may have left the members with different data, which only their hashes would show.
         let is_doubtful = !plan.needs_run() && last_change.iter().any(|last| !last.finished);
         let has_different_data = plan.requires().divergence.is_some()
             || (is_doubtful && !cluster.verify(&plan.base).await.comparison.groups.is_empty());
+
         Ok(Self {
             plan,
             last_change,
@@ -312,7 +338,7 @@ impl Sighting {
         })
     }
 
-    /// For a plan from a recording.
+    /// Wraps a plan that was made from a recording, without any record of earlier applies.
     pub(in crate::cli) const fn recorded(plan: Document) -> Self {
         Self {
             plan,
@@ -324,7 +350,8 @@ impl Sighting {
         }
     }
 
-    /// `plan` may have a further refusal, for a second file of its cluster.
+    /// Converts to the cluster state that the rollout decides on. `plan` is the same plan, with an added finding if a
+    /// second file describes this cluster.
     fn seen(self, plan: &Document) -> Seen {
         let (scope, last_change) = (plan.scope(), self.last_change);
         let is_unfinished = unfinished_apply(&plan.base).is_some() || !self.continued.is_empty();
@@ -333,6 +360,7 @@ impl Sighting {
             Some(_) if !plan.needs_run() => Need::Nothing,
             Some(id) => Need::Change([vec![id.to_owned()], self.continued].concat()),
         };
+
         let is_sound = plan.base.takes_writes() && !self.has_different_data;
         let down = plan.base.down().collect();
         let (footprint, members) = ((&scope).into(), members_digest(&plan.base));

@@ -1,4 +1,4 @@
-//! `apply` for several clusters: shows all plans, asks once, and goes in order.
+//! `apply` for several clusters: shows all plans, asks once, and applies them in order.
 
 use crate::base::finding::{Finding, code};
 use crate::cli::Exit;
@@ -32,9 +32,11 @@ fn apply_all(
     let fleet = Fleet::in_order(&args.file, args.recursive)?;
     let mut rollout = survey(&fleet, args, console)?;
     roll_out(&mut rollout, args, recorder, console)?;
+
     let exit = rollout.exit();
     console.note("");
     Console::quote(&rollout::list(&rollout.rows(), &[]).replace("**", ""));
+
     if let Some((index, cause)) = rollout.stop {
         let trouble = rollout.rows().into_iter().nth(index).and_then(|row| row.trouble);
         recorder.record_for(index, |result| result.set_stop(exit, trouble));
@@ -59,26 +61,31 @@ pub(in crate::cli) fn survey<'f>(
     if files.len() > 1 {
         check_flags(args)?;
     }
+
     let ids = args.expected_ids().count();
     if ids != 0 && ids != files.len() {
         let message =
             format!("`--expect` needs one id for each cluster: {}, not {ids}", files.len());
         return Err(Finding::error(code::USAGE, message).into());
     }
+
     let flags = (&args.requests, args.hosts, &args.connection);
     let rollout = Rollout::survey(fleet, &files, async |file| {
         Sighting::live(file, true, flags, console).await
     })?;
+
     let results = results(rollout.stages.iter());
     console.print(&results.render(Format::Text, args.verbose, console))?;
     if files.len() > 1 {
         console.print(&rollout::overview(results.files()))?;
     }
+
     let changing: Vec<_> =
         rollout.stages.iter().filter(|it| it.differs()).map(|it| it.file).collect();
     if let Some(warning) = fleet.order_warning(&args.file, &changing) {
         console.note(format!("Warning: {warning}"));
     }
+
     Ok(rollout)
 }
 
@@ -93,7 +100,7 @@ pub(in crate::cli) fn results<'s>(stages: impl Iterator<Item = &'s Stage<'s>>) -
     results
 }
 
-/// Changes no cluster unless each has a plan, and each plan is the expected one.
+/// Asks for confirmation, and applies the clusters in order. Changes no cluster unless each has the expected plan.
 pub(in crate::cli) fn roll_out(
     rollout: &mut Rollout<'_>,
     args: &Apply,
@@ -103,16 +110,18 @@ pub(in crate::cli) fn roll_out(
     let stages = rollout.stages.iter();
     recorder
         .set_clusters(stages.map(|it| ApplyResult::not_reached(&it.file.path, &it.plan)).collect());
+
     for (index, stage) in rollout.stages.iter_mut().enumerate() {
         let need = stage.target.seen.as_ref().map(|seen| &seen.need);
         let is_its = |id: &&String| matches!(need, Some(Need::Change(ids)) if ids.contains(id));
         let expected = args.expected_ids().find(is_its).or(args.expected_ids().nth(index));
         let id = expected.cloned().or_else(|| Some(stage.shown()?.id));
-        // An earlier attempt may have made the change, and so the cluster must be as well as before that.
+        // An earlier attempt may have made the change already. The cluster must then be as healthy as it was before.
         let shown =
             id.map(|id| Shown { id, is_change: true, footprint: None, stamp: None, members: None });
         stage.target.reviews = vec![Review { shown, ..Review::default() }];
         stage.target.is_in_push = true;
+
         let cause = match stage.target.verdict(false) {
             Verdict::Stop(Cause::Unreviewed) => Cause::Refused,
             Verdict::Stop(cause) if cause != Cause::Unwell => cause,
@@ -120,9 +129,11 @@ pub(in crate::cli) fn roll_out(
         };
         rollout.stop.get_or_insert((index, cause));
     }
+
     if rollout.stop.is_none() {
         confirm_all(rollout.stages.iter().filter_map(|it| it.plan.as_ref().ok()), args, console)?;
     }
+
     while rollout.next_turn(recorder).is_some() {
         rollout.take_turn(args, recorder, console);
     }
@@ -130,7 +141,7 @@ pub(in crate::cli) fn roll_out(
     Ok(())
 }
 
-/// `again` says how the same rollout is repeated.
+/// Builds the hint for continuing a stopped rollout. `again` is the instruction to repeat it, such as "re-run the job".
 pub(in crate::cli) fn way_on(cause: Cause, exit: Exit, again: &str) -> String {
     if exit == Exit::Stale {
         return "That cluster was not touched. Review its current plan, and apply it with the new id.".to_owned();
@@ -139,6 +150,7 @@ pub(in crate::cli) fn way_on(cause: Cause, exit: Exit, again: &str) -> String {
     format!("Repair the cause{or}, and {again} to continue.")
 }
 
+/// Refuses the `apply` flags that only work with a single cluster.
 pub(in crate::cli) fn check_flags(args: &Apply) -> Result<(), Finding> {
     refuse_flags_for_one(&args.requests, &args.connection)?;
     fleet::refuse_flags(&[

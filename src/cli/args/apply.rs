@@ -93,7 +93,7 @@ impl Apply {
     }
 }
 
-/// One value of `--expect`.
+/// The change ids in one value of `--expect`.
 #[derive(Clone, Debug)]
 pub(in crate::cli) struct ChangeIds(pub Vec<String>);
 
@@ -103,19 +103,23 @@ pub(in crate::cli) enum Lock {
     None,
 }
 
-/// Reads a step as the plan names it, `s3`, or as the report counts it, `3`.
+/// Parses a step number, written as in a saved plan (`s3`) or as in the report (`3`).
 fn step_number(text: &str) -> Result<usize, String> {
     let number = text.strip_prefix('s').unwrap_or(text).parse();
     number.ok().filter(|number| *number > 0).ok_or("expected a step like s3".to_owned())
 }
 
-/// An empty variable in a script must not turn the check off, and a plan's own id is easily taken for this one.
+/// Parses change ids that are separated by commas or whitespace.
+///
+/// An empty list is rejected, so that an unset variable in a script cannot disable the check. So is a plan id, which is
+/// easily mistaken for a change id.
 fn change_ids(text: &str) -> Result<ChangeIds, String> {
     let ids = text
         .split([',', ' ', '\t', '\r', '\n'])
         .filter(|id| !id.is_empty())
         .map(str::to_ascii_lowercase);
     let ids: Vec<_> = ids.collect();
+
     let is_id =
         |id: &String| id.len() == CHANGE_ID_LENGTH && id.chars().all(|it| it.is_ascii_hexdigit());
     if !ids.is_empty() && ids.iter().all(is_id) {

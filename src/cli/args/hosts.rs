@@ -1,4 +1,4 @@
-//! The flags that make a command look at the machines.
+//! The flags that make a command inspect the hosts.
 
 use clap::Args;
 

@@ -1,4 +1,4 @@
-//! The arguments of the commands that write a live cluster down: `observe` and `adopt`.
+//! The arguments of `observe` and `adopt`, which save a live cluster's state to a file.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! How `plan`, `show` and `recover` write a plan.
+//! The output flags that `plan`, `show` and `recover` share.
 
 use std::path::PathBuf;
 

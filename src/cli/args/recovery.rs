@@ -60,12 +60,13 @@ pub(in crate::cli) struct HostProgram {
 }
 
 impl HostProgram {
+    /// Returns the etcdplan binary to upload to the hosts. The default is the running one.
     pub(in crate::cli) fn path(&self) -> Option<PathBuf> {
         self.host_program.clone().or_else(|| env::current_exe().ok())
     }
 }
 
-/// Reads `infra0=infra0.json`.
+/// Parses `NAME=FILE`, such as `infra0=infra0.json`.
 fn named_file(text: &str) -> Result<(String, PathBuf), &'static str> {
     let (name, file) = text.split_once('=').ok_or("write it as `infra0=infra0.json`")?;
     Ok((name.to_owned(), file.into()))

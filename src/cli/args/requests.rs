@@ -5,7 +5,7 @@ use clap::Args;
 use crate::evidence::databases::LeastFree;
 use crate::plan::request::UpkeepRequest;
 
-/// A plan of upkeep changes no member, and neither does one of reboots.
+/// The flags that conflict with `--defragment`, `--free-space` and `--reboot`, whose plans change no member.
 const NOT_WITH_UPKEEP: [&str; 7] =
     ["restart", "replace", "trust", "bootstrap", "sync_settings", "downgrade", "destroy"];
 
@@ -51,7 +51,7 @@ pub(in crate::cli) struct Requests {
 }
 
 impl Requests {
-    /// What `--defragment` or `--free-space` asks for.
+    /// Returns the maintenance that `--defragment` or `--free-space` requests, if either is given.
     pub(in crate::cli) fn upkeep(&self) -> Option<UpkeepRequest> {
         let members = match self.defragment.as_slice() {
             [] => return self.free_space.then_some(UpkeepRequest::FreeSpace),

@@ -2,7 +2,7 @@
 
 use clap::Command;
 
-/// The commands that have too many flags for one screen, each with those that `-h` shows.
+/// The flags that `-h` shows, for each command that has too many for one screen.
 const COMMON: [(&str, &[&str]); 8] = [
     ("plan", &["file", "out", "verbose", "restart", "replace", "free_space", "no_refresh"]),
     ("apply", &["plan", "file", "yes", "until", "restart", "replace", "free_space"]),
@@ -14,10 +14,12 @@ const COMMON: [(&str, &[&str]); 8] = [
     ("recover", &["file", "lost", "backup", "allow_outage", "out"]),
 ];
 
+/// Hides the examples and the less common flags from `-h`, if the command is listed in `COMMON`.
 pub(super) fn shorten(command: Command) -> Command {
     let Some((_, common)) = COMMON.iter().find(|(name, _)| *name == command.get_name()) else {
         return command;
     };
+
     let examples = command.get_after_help().cloned().unwrap_or_default();
     command
         .mut_args(|arg| {

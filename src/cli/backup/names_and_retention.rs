@@ -8,7 +8,7 @@ use crate::cli::file::unreadable;
 use crate::cluster::member::ClusterId;
 use crate::storage::entries;
 
-/// How the names of one cluster's backups begin. Scripts rely on both forms.
+/// The file name prefixes of one cluster's backups, in the short and the long form. Scripts rely on both.
 pub(super) struct Names {
     short: String,
     long: String,
@@ -21,17 +21,19 @@ impl Names {
         Self { short: short + "-", long: format!("{long}-{id}-rev") }
     }
 
-    /// `prod-2026-11-28T041500Z.db`, for `backup DIR`.
+    /// Returns the file name that `backup DIR` uses: `prod-2026-11-28T041500Z.db`.
     pub(super) fn short(&self, time: &str) -> String {
         format!("{}{}.db", self.short, time.replace(':', ""))
     }
 
-    /// `prod-cdf818194e3a8c32-rev123456-20261128T041500Z.db`
+    /// Returns the file name with the cluster id and the revision:
+    /// `prod-cdf818194e3a8c32-rev123456-20261128T041500Z.db`.
     pub(super) fn long(&self, revision: i64, time: &str) -> String {
         format!("{}{revision}-{}.db", self.long, time.replace(['-', ':'], ""))
     }
 
-    /// Deletes the oldest backups beside `new` until `keep` are left. `new` stays, whatever the clock says.
+    /// Deletes this cluster's oldest backups in the directory of `new` until `keep` are left. Only names of the same
+    /// form as `new` count. `new` itself is always kept, even if the clock is wrong.
     pub(super) fn prune(
         &self,
         new: &Path,
@@ -42,14 +44,17 @@ impl Names {
         let files = entries(&folder).map_err(|error| unreadable(&folder, &error))?;
         let files = files.iter().filter(|path| path.is_file() && !path.is_symlink());
         let names = files.filter_map(|path| path.file_name()?.to_str());
+
         // A name of the other form was written by a different command line, perhaps before a recovery.
         let is_long = |name: &str| self.taken(name).map(|taken| taken.revision.is_some());
         let form = new.file_name().and_then(|name| is_long(name.to_str()?));
         let names = names.filter(|name| is_long(name) == form);
+
         let mut others: Vec<_> =
             names.filter(|name| !new.ends_with(name) && self.taken(name).is_some()).collect();
         others.sort_by_cached_key(|name| self.taken(name));
         others.truncate((others.len() + 1).saturating_sub(keep));
+
         for path in others.into_iter().map(|name| new.with_file_name(name)) {
             fs::remove_file(&path).map_err(|error| {
                 Finding::error("E0003", format!("cannot delete `{}`: {error}", path.display()))
@@ -59,7 +64,8 @@ impl Names {
         Ok(())
     }
 
-    /// `None` unless the whole name is that of a backup of this cluster.
+    /// Parses the time and the revision from a file name. Returns `None` unless the whole name is that of a backup of
+    /// this cluster.
     fn taken(&self, name: &str) -> Option<Taken> {
         let stem = name.strip_suffix(".db")?;
         let (revision, time, shape) = match stem.strip_prefix(&self.long) {
@@ -69,19 +75,20 @@ impl Names {
             }
             None => (None, stem.strip_prefix(&self.short)?, "0000-00-00T000000Z"),
         };
+
         let is_time = time.replace(|c: char| c.is_ascii_digit(), "0") == shape;
         is_time.then(|| Taken { time: time.replace('-', ""), revision })
     }
 }
 
-/// When a backup was taken. The revision decides within a second.
+/// When a backup was taken. The revision orders backups from the same second.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Taken {
     time: String,
     revision: Option<u64>,
 }
 
-/// A cluster's name, as every file system can store it.
+/// Converts a cluster name to a form that is valid in file names on every file system.
 pub(super) fn portable(name: &str) -> String {
     let safe = |c: char| if c.is_ascii_alphanumeric() || "-.".contains(c) { c } else { '_' };
     let name: String = name.chars().map(safe).take(100).collect();

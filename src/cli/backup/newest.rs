@@ -1,6 +1,6 @@
-//! The newest backup of each cluster in a folder, and whether it is recent enough.
+//! Finds the newest backup of each cluster in a directory, and checks its age.
 //!
-//! Names decide, and not contents: a damaged backup must still count as its cluster's newest.
+//! Backups are selected by file name and not by contents, so that a damaged one still counts as its cluster's newest.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
@@ -16,22 +16,25 @@ use crate::storage::{KUBESPRAY_SNAPSHOT, entries};
 /// By how many seconds the clock of the machine that took a backup may be ahead.
 const CLOCK_SKEW: i64 = 3600;
 
-/// A file to check.
+/// A backup file to verify, with its cluster and its time if they are known.
 #[derive(Clone)]
 pub(super) struct BackupFile {
     pub path: PathBuf,
     pub cluster: Option<NamedCluster>,
-    /// In seconds since 1970. The time in the name comes first, because copying a file changes its own time.
+    /// When the backup was taken, in Unix seconds. A time in the name takes precedence over the modification time,
+    /// which changes when the file is copied.
     pub taken_at: Option<i64>,
 }
 
-/// The files that an argument of `backup verify` stands for.
+/// Expands an argument of `backup verify`: returns the file itself, or the newest backup of each cluster in a
+/// directory.
 pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
     if !path.is_dir() {
         return Ok(vec![BackupFile::new(path)]);
     }
+
     let mut paths = entries(path).map_err(|error| unreadable(path, &error))?;
-    // A directory whose snapshot is missing must fail, as the job that wrote it did.
+    // Include kubespray's newest directory even if its snapshot is missing, so that a failed backup job is noticed.
     let directories = paths.iter().filter(|path| path.is_dir() && kubespray_name(path).is_some());
     let newest_of_kubespray = directories.max().map(|it| it.join(KUBESPRAY_SNAPSHOT));
 
@@ -44,6 +47,7 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
     });
     paths.extend(newest_of_kubespray);
     paths.sort();
+
     let mut files: Vec<_> = paths.iter().map(|path| BackupFile::new(path)).collect();
     files.sort_by_key(|file| file.taken_at);
 
@@ -51,6 +55,7 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
     let clusters = files.iter().filter_map(|file| file.cluster.clone());
     let ids: BTreeMap<_, _> =
         clusters.filter_map(|cluster| Some((cluster.name, cluster.id?))).collect();
+
     let mut newest = BTreeMap::new();
     for mut file in files {
         let Some(cluster) = &mut file.cluster else { continue };
@@ -59,6 +64,7 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
         }
         newest.insert(cluster.clone(), file);
     }
+
     if newest.is_empty() {
         return Err(Finding::error(
             "E0497",
@@ -66,6 +72,7 @@ pub(super) fn select(path: &Path) -> Result<Vec<BackupFile>, Finding> {
         )
         .help("if the backups are in a subdirectory, or have unusual names, name the files"));
     }
+
     Ok(newest.into_values().collect())
 }
 
@@ -89,6 +96,7 @@ impl BackupFile {
         let name = parse_name(path);
         let modified =
             path.metadata().or_else(|_| path.symlink_metadata()).ok().map(|file| file.mtime());
+
         let taken_at = match name.as_ref().and_then(|name| name.time) {
             Some(NamedTime::Exact(time)) => Some(time),
             Some(NamedTime::Latest(time)) => Some(modified.unwrap_or(time).min(time)),
@@ -97,21 +105,25 @@ impl BackupFile {
         Self { path: path.to_owned(), cluster: name.map(|name| name.cluster), taken_at }
     }
 
+    /// Fails if the backup is older than `limit`, is dated in the future, or has an unknown age.
     pub(super) fn check_age(&self, limit: TimeSpan, now: i64) -> Result<(), Finding> {
         let file = code(self.path.display());
         let Some(taken_at) = self.taken_at else {
             return Err(Finding::error("E0498", format!("the age of {file} is unknown")));
         };
+
         // Such a file would pass for the newest backup long after the backups have stopped.
         if taken_at > now + CLOCK_SKEW {
             let message = format!("{file} is dated in the future: {}", date(taken_at));
             return Err(Finding::error("E0498", message)
                 .help("correct the clock, and move that file to another directory"));
         }
+
         let seconds = u64::try_from(now.saturating_sub(taken_at)).unwrap_or_default();
         if seconds <= limit.0.as_secs() {
             return Ok(());
         }
+
         Err(Finding::error("E0498", format!("{file} is {} old", age(seconds)))
             .detail(format!("`--max-age` is {}", age(limit.0.as_secs())))
             .details(self.cluster.iter().filter(|cluster| !cluster.name.is_empty()).map(

@@ -1,18 +1,18 @@
-//! What the name of a backup tells, whichever program has written it: the cluster, and the time.
+//! Parses the cluster and the time from a backup's file name, whichever program wrote it.
 
 use std::path::Path;
 
 use crate::base::amount::seconds;
 use crate::cli::backup::names_and_retention::portable;
 
-/// The cluster that a backup is of, as far as the name of the file tells.
+/// The cluster that a backup belongs to, according to its file name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct NamedCluster {
     pub name: String,
     pub id: Option<String>,
 }
 
-/// What the name of any backup tells.
+/// The cluster and the time in a backup's file name.
 pub(super) struct ParsedName {
     pub cluster: NamedCluster,
     pub time: Option<NamedTime>,
@@ -22,7 +22,7 @@ pub(super) struct ParsedName {
 #[derive(Clone, Copy)]
 pub(super) enum NamedTime {
     Exact(i64),
-    /// Other programs do not name their time zone.
+    /// The latest time that the name can mean. Other programs do not include their time zone.
     Latest(i64),
 }
 
@@ -35,17 +35,19 @@ pub(in crate::cli) fn exact_time(backup: &Path) -> Option<i64> {
 }
 
 impl ParsedName {
-    /// `None`: the name is not that of a backup. Hidden files are still being written.
+    /// Parses a file name. Returns `None` if it lacks a backup's extension, or is hidden and so is still being written.
     pub(super) fn parse(file: &str) -> Option<Self> {
         if file.starts_with('.') {
             return None;
         }
+
         let endings = [".db", ".snap", ".snapshot", ".tar", ".tgz", ".zip"];
-        // A backup that cannot be unpacked must fail, and not be passed over.
+        // Accept formats that cannot be unpacked too, so that such a backup fails the check instead of being skipped.
         let packings = [".gz", ".zst", ".xz", ".bz2"];
         let file = packings.iter().find_map(|ending| file.strip_suffix(ending)).unwrap_or(file);
         let stem = endings.iter().find_map(|ending| file.strip_suffix(ending))?;
         let stem = stem.trim_end_matches(".db");
+
         Some(Self::long(stem).or_else(|| Self::short(stem)).unwrap_or_else(|| Self::other(stem)))
     }
 
@@ -67,16 +69,19 @@ impl ParsedName {
         })
     }
 
-    /// A plan's backup ends in the plan's id. Other programs write the cluster before or after a date.
+    /// Parses a name that `etcdplan backup` did not write. A backup taken by an apply ends in the plan's id. Other
+    /// programs put the cluster's name before or after a date.
     fn other(stem: &str) -> Self {
         if let Some((name, plan_id)) = stem.rsplit_once('-')
             && is_hex(plan_id, 16)
         {
             return Self::new(name, None, None);
         }
+
         let mut splits = stem.char_indices().map(|(index, _)| stem.split_at(index));
         let dated = splits.find_map(|(start, rest)| Some((start, split_date(rest)?)));
         let (start, rest) = dated.map_or((stem, ""), |(start, (_, rest))| (start, rest));
+
         let start = words(start).filter(|word| !is_weekday(word));
         let name = start.chain(lasting_words(rest)).collect::<Vec<_>>().join("-");
         Self::new(&name, None, dated.map(|(_, (time, _))| NamedTime::Latest(time)))
@@ -87,7 +92,8 @@ impl ParsedName {
     }
 }
 
-/// If a text begins with a date, the time at which that day has ended in all time zones, and the rest of the text.
+/// Splits a leading date or Unix timestamp off `text`, and returns it in Unix seconds with the rest. A date gives the
+/// time at which that day has ended in all time zones.
 fn split_date(text: &str) -> Option<(i64, &str)> {
     let shape = text.replace(|c: char| c.is_ascii_digit(), "0").replace(['_', '.'], "-");
     let digits = text.replace(['-', '_', '.'], "");
@@ -97,6 +103,7 @@ fn split_date(text: &str) -> Option<(i64, &str)> {
         let date = parts.join("-");
         Some(seconds(&format!("{date}T00:00:00Z")).filter(|_| date.starts_with("20"))? + 36 * 3600)
     };
+
     if shape.starts_with("0000000000") && text.starts_with('1') {
         // Seconds since 1970.
         text.get(..10)?
@@ -125,14 +132,17 @@ fn is_weekday(word: &str) -> bool {
     days.iter().any(|day| *day == word || day.get(..3) == Some(&word))
 }
 
-/// What follows the date in a name, without times and random ids. A doubtful number stays: two clusters that count as
-/// one would hide a dead job, while the opposite only fails the check.
+/// Returns the words after the date that identify the cluster, without times and random ids.
+///
+/// An ambiguous number is kept: merging two clusters would hide a dead backup job, while splitting one only fails the
+/// check.
 fn lasting_words(after_date: &str) -> Vec<&str> {
     let all = words(after_date.strip_prefix('T').unwrap_or(after_date));
     let all = all.filter(|word| !is_weekday(word));
     let all: Vec<_> = all
         .map(|word| word.strip_suffix('Z').filter(|time| is_number(time)).unwrap_or(word))
         .collect();
+
     let (mut rest, mut lasting) = (all.as_slice(), Vec::new());
     while let [word, ..] = rest {
         let numbers: Vec<_> =
@@ -155,6 +165,7 @@ fn lasting_words(after_date: &str) -> Vec<&str> {
         };
         rest = rest.get(skipped..).unwrap_or_default();
     }
+
     lasting
 }
 
@@ -162,12 +173,12 @@ fn is_number(word: &str) -> bool {
     !word.is_empty() && word.chars().all(|c| c.is_ascii_digit())
 }
 
-/// `03` or `0315`
+/// Whether `digits` is an hour with optional minutes, such as `03` or `0315`.
 fn is_time_of_day(digits: &str) -> bool {
     digits.split_at_checked(2).is_some_and(|(hour, minute)| hour < "24" && minute < "60")
 }
 
-/// Reads `20261128T041500Z`.
+/// Parses a time such as `20261128T041500Z` into Unix seconds.
 fn parse_time(time: &str) -> Option<i64> {
     let day = [time.get(..4)?, time.get(4..6)?, time.get(6..8)?].join("-");
     let hour = [time.get(8..11)?, time.get(11..13)?, time.get(13..)?].join(":");

@@ -26,22 +26,22 @@ use crate::storage::{Contents, UnpackedBackup, contents, count_keys};
 #[serde(rename_all = "camelCase")]
 pub(super) struct Verified {
     path: String,
-    /// The format of the file, if it is packed. Size and digest are those of the database inside.
+    /// The archive or compression format, if the file has one. The size and digest are those of the database inside.
     #[serde(skip_serializing_if = "Option::is_none")]
     packed: Option<String>,
-    /// From the name of the file, or else the time of its last change.
+    /// When the backup was taken, from the file's name or else its modification time.
     #[serde(skip_serializing_if = "Option::is_none")]
     taken_at: Option<String>,
     bytes: u64,
     sha256: String,
-    /// Whether etcd's own program has read it too.
+    /// Whether one of etcd's own tools has also read the backup.
     read_back: bool,
     revision: u64,
-    /// The keys that exist, without their history.
+    /// The number of current keys, not counting their history.
     keys: u64,
-    /// The oldest minor version of etcd that can run it: `3.5`.
+    /// The oldest minor version of etcd that can use this backup, such as `3.5`.
     needs_etcd: Option<String>,
-    /// Present with `--restore`.
+    /// The result of the test restore, if `--restore` was given.
     #[serde(skip_serializing_if = "Option::is_none")]
     restored: Option<Drill>,
 }
@@ -67,9 +67,10 @@ pub(super) async fn run(
     metrics::check_is_replaceable(asked)?;
     let etcdutl = args.etcdutl.as_deref();
     let now = seconds(&now()).unwrap_or_default();
+
     let programs = if asked.restore {
         let found = EtcdPrograms::find(asked.etcd.as_deref(), etcdutl).await;
-        // The metrics of the last drill must not pass for those of this one.
+        // Record the failure, so that the previous drill's metrics are not mistaken for this one's.
         if let Err(why) = &found {
             let failed = asked.files.iter().map(|path| Checked::failed(path, why.clone()));
             metrics::write(asked, &failed.collect::<Vec<_>>(), now)?;
@@ -78,6 +79,7 @@ pub(super) async fn run(
     } else {
         None
     };
+
     let mut all = Vec::new();
     for argument in &asked.files {
         let files = select(argument).unwrap_or_else(|why| {
@@ -99,6 +101,7 @@ pub(super) async fn run(
             all.push(Checked { argument, file: Some(file), result });
         }
     }
+
     let written = metrics::write(asked, &all, now);
     let exit = print(all, args.format, console)?;
     written?;
@@ -122,13 +125,14 @@ fn print(
             }
         }
     }
+
     console.report(&findings);
     if format == TextOrJson::Json {
         let document = json!({ "formatVersion": OUTPUT_VERSION, "backups": good, "bad": bad });
         console.print_json(&format!("{document:#}\n"))?;
     } else if files > 0 {
         console.print(&good.iter().map(Verified::text).collect::<String>())?;
-        // Such a file may well be good.
+        // A backup that this etcd cannot restore may still be intact, so it is not counted as bad.
         let untested =
             findings.iter().filter(|finding| finding.code == code::NO_ETCD_FOR_DRILL).count();
         let rest = if untested > 0 {
@@ -142,12 +146,14 @@ fn print(
             files - good.len() - untested
         ));
     }
+
     Ok(if bad.is_empty() { Exit::Done } else { Exit::Error })
 }
 
 /// Checks a backup, and reads it back with the given `etcdutl`, or else with the one on `PATH`.
 pub(super) async fn verify(path: &Path, etcdutl: Option<&Path>) -> Result<Verified, Finding> {
     let (file, _, verified) = read(path).await?;
+
     let program = match etcdutl {
         Some(named) => Some(named.to_owned()),
         None => snapshot_tool(None).await,
@@ -178,6 +184,7 @@ async fn read(path: &Path) -> Result<(UnpackedBackup, Contents, Verified), Findi
         let backup = file.verify_snapshot()?;
         let contents = contents(file.path())?;
         let facts = &contents.facts;
+
         // A new cluster records 3.0 for its first seconds.
         let version = facts.version.filter(|version| version.minor > 0);
         let verified = Verified {
@@ -194,6 +201,7 @@ async fn read(path: &Path) -> Result<(UnpackedBackup, Contents, Verified), Findi
         };
         Ok((file, contents, verified))
     });
+
     let read = read.await.map_err(|error| Finding::error("E0002", error))?;
     read.map_err(Finding::into_error)
 }
@@ -207,9 +215,11 @@ pub(in crate::cli) async fn read_back(
         let message = format!("`{}` cannot read `{}`", program.display(), file.source().display());
         Finding::error("E0477", message).detail(reason)
     };
+
     let mut status = tool_command(program);
     status.args(["snapshot", "status", "--write-out", "json", "--"]).arg(file.path());
     let output = status.output().await.map_err(|error| failed(&error))?;
+
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         return Err(failed(&output.status).details(stderr.trim().lines().last()));
@@ -234,6 +244,7 @@ impl Verified {
             ("etcdutl", (!self.read_back).then(|| unread.to_owned())),
             ("restored", self.restored.map(restored)),
         ];
+
         let rows: String =
             rows.into_iter().filter_map(|(name, value)| Some(row(name, value?))).collect();
         format!("{}\n{rows}", Text::from(&self.path).as_str())

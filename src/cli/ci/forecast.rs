@@ -1,4 +1,5 @@
-//! What the run after a merge would do besides the pull request's own plans. It asks the function that the run will ask.
+//! Predicts what the run after a merge will do besides the pull request's own plans, with the same decision function as
+//! that run.
 
 use std::collections::BTreeSet;
 
@@ -15,23 +16,25 @@ use crate::rollout::markers::Comment;
 use crate::rollout::revert::RevertExtent;
 use crate::rollout::stop::fixed_rollouts;
 
-/// How many clusters a comment lists.
+/// The maximum number of clusters in a comment's list of pending changes.
 const LISTED: usize = 5;
 
+/// The predicted effects of a merge on the rollout, for the pull request's comment.
 #[derive(Default)]
 pub(super) struct Forecast {
     /// The pull requests whose stopped rollouts the merge resumes.
     pub resumes: BTreeSet<u64>,
-    /// The other pull requests whose changes it applies.
+    /// The other pull requests whose changes the run after the merge will apply.
     applies: BTreeSet<u64>,
-    /// Where its run would stop, as a sentence for the heading.
+    /// A sentence for the comment's heading that says what would hold that run back.
     hold: Option<String>,
-    /// A line for each cluster, and whether the plans already show its change.
+    /// For each listed cluster: whether the comment's plans already show its change, and its line in the list.
     lines: Vec<(bool, String)>,
 }
 
 impl Forecast {
-    /// `stages` has all clusters. Those of the pull request with this `number` are in the push.
+    /// Predicts the run after the merge of pull request `number`. `stages` has all clusters, with `is_in_push` set for
+    /// those that the pull request touches.
     pub(super) fn new(
         number: u64,
         stages: &[Stage<'_>],
@@ -48,19 +51,22 @@ impl Forecast {
             fleet,
             stages.iter().map(|stage| stage.file).zip(&mut targets),
         )?;
+
         for (request, position) in fixed_rollouts(&targets, &own_verdicts(&targets, &later)) {
-            // Taking a change out of staging is no reason to give it to production.
+            // Fully reverting a change in staging must not resume its rollout to production.
             if let Some(stage) = stages.get(position)
                 && reverts.extent(request, stage.file)? != Some(RevertExtent::Whole)
             {
                 forecast.resumes.insert(request);
             }
         }
+
         for review in targets.iter_mut().flat_map(|target| &mut target.reviews) {
             review
                 .stop_age
                 .take_if(|_| review.request.is_some_and(|it| forecast.resumes.contains(&it)));
         }
+
         for ((stage, target), verdict) in
             stages.iter().zip(&targets).zip(own_verdicts(&targets, &later))
         {
@@ -75,12 +81,14 @@ impl Forecast {
                 ));
             }
         }
+
         forecast.lines.sort_by_key(|(is_shown, _)| *is_shown);
         let matters = !forecast.applies.is_empty() || targets.iter().any(|it| it.is_in_push);
         Ok(if matters { forecast } else { Self::default() })
     }
 
-    /// What the heading must say besides the pull request's own changes.
+    /// Returns the text to add to the comment's heading: which other pull requests the merge applies, and what holds it
+    /// back.
     pub(super) fn heading(&self, job: &Job) -> Option<String> {
         let applies = (!self.applies.is_empty())
             .then(|| format!("The merge also applies {}.", names(&self.applies, job)));
@@ -90,6 +98,7 @@ impl Forecast {
             .reduce(|first, second| format!("{first} {second}"))
     }
 
+    /// Returns the "Pending in the rollout" box, unless it would be empty.
     pub(super) fn note(&self) -> Option<String> {
         let more = self.lines.len().saturating_sub(LISTED);
         let more = (more > 0).then(|| format!("- And {more} more."));
@@ -100,7 +109,7 @@ impl Forecast {
         })
     }
 
-    /// Takes the next cluster into account, and returns what reviewers must know about it.
+    /// Adds the next cluster to the forecast, and returns a note for reviewers if the cluster needs one.
     fn add(
         &mut self,
         file: &str,
@@ -117,10 +126,12 @@ impl Forecast {
         let comments = awaited.iter().filter_map(|it| reviews.requests.get(it));
         let is_running = comments.flat_map(Request::comments).any(Comment::is_being_applied);
         let is_stopped = target.open_reviews().any(|review| review.stop_age.is_some());
+
         let included = format!(
             "the plan here includes the change of {requests}, which may still be pending. If this {} undoes a part of that change, plan again after its rollout",
             job.noun
         );
+
         match verdict {
             Verdict::Stop(Cause::Unwell) if target.is_in_push => {
                 self.hold.get_or_insert(format!("Held back by {file}."));
@@ -162,14 +173,14 @@ impl Forecast {
             Verdict::Apply if target.seen.as_ref().is_some_and(|seen| !seen.is_sound) => {
                 Some("it is not healthy. Unless its change repairs that, it holds back the clusters after it".to_owned())
             }
-            // Its rollout may overtake this revert.
+            // This pull request reverts a pending change, which its rollout may still apply before the merge.
             Verdict::Done if target.is_in_push && target.waits() => Some(included),
             _ => None,
         }
     }
 }
 
-/// A cluster as the run after the merge will find it, if nothing happens until then.
+/// Returns a cluster and its reviews as the run after the merge will find them, if nothing changes until then.
 fn after_merge(
     number: u64,
     stage: &Stage<'_>,
@@ -189,6 +200,7 @@ fn after_merge(
     Ok(target)
 }
 
+/// Formats pull request numbers as a list, such as `#12, #15`.
 fn names(requests: &BTreeSet<u64>, job: &Job) -> String {
     let names = requests.iter().map(|number| format!("{}{number}", job.sign));
     names.collect::<Vec<_>>().join(", ")

@@ -8,34 +8,37 @@ use crate::base::finding::{Finding, code};
 use crate::cli::ci::job::Job;
 use crate::cli::fleet::{ChangedPaths, Fleet, FleetFile, resolved};
 
-/// A review that is older than this many commits counts as absent.
+/// Limits how many commits `git log` reads. An older review counts as absent.
 const DEPTH: &str = "--max-count=2000";
 
 /// A commit, compared with its first parent.
 #[derive(Default)]
 pub(super) struct Commit {
     pub id: String,
-    /// When it was committed, in seconds. `None`: it is a merge commit.
+    /// The commit time in Unix seconds, or `None` for a merge commit.
     time: Option<u64>,
     pub changed: ChangedPaths,
-    /// The old and the new path of each file that it has renamed. A file that moves may need another `extends`.
+    /// The old and the new path of each renamed file. Its content may differ, because a moved file may need a different
+    /// `extends`.
     renames: Vec<[PathBuf; 2]>,
 }
 
 impl Commit {
-    /// A rebase makes all its commits at once, and a forge may know only the last as that of the request.
+    /// Whether both commits may come from one rebase, which creates its commits within seconds. GitHub or GitLab may
+    /// link only the last of them to the pull request.
     pub(super) fn may_be_rebased_with(&self, other: &Self) -> bool {
         self.time.zip(other.time).is_some_and(|(own, other)| own.abs_diff(other) <= 10)
     }
 }
 
-/// The commits along first parents, the newest first.
+/// Reads the first-parent history of `revisions`, newest first.
 pub(super) fn read(job: &Job, revisions: &str) -> Result<Vec<Commit>, Finding> {
     let log = "log --first-parent --diff-merges=first-parent --root --name-status --find-renames --relative -z \
         --no-show-signature --format=%H%x20%ct%x20%P";
     let arguments: Vec<&OsStr> =
         log.split(' ').chain([DEPTH, revisions, "--"]).map(AsRef::as_ref).collect();
     let output = job.git(&arguments)?;
+
     let (mut fields, mut commits) = (output.split(|byte| *byte == 0), Vec::<Commit>::new());
     while let Some(field) = fields.next() {
         let field = String::from_utf8_lossy(field.trim_ascii());
@@ -50,10 +53,11 @@ pub(super) fn read(job: &Job, revisions: &str) -> Result<Vec<Commit>, Finding> {
             commit.renames.extend(<[PathBuf; 2]>::try_from(paths));
         }
     }
+
     Ok(commits)
 }
 
-/// The commits that have touched a cluster, each by its index and with the path that its file had then.
+/// Returns the index of each commit that touched a cluster's files, with the path that its topology file had then.
 pub(super) fn touches<'h>(
     commits: &'h [Commit],
     file: &'h FleetFile,
@@ -69,7 +73,7 @@ pub(super) fn touches<'h>(
     })
 }
 
-/// The path that a file has after these commits.
+/// Follows renames forwards, and returns a file's path after `commits`, which are given newest first.
 pub(super) fn path_after(commits: &[Commit], path: PathBuf) -> PathBuf {
     commits.iter().rev().fold(path, |path, commit| {
         commit.renames.iter().find(|[old, _]| *old == path).map_or(path, |[_, new]| new.clone())
@@ -83,7 +87,8 @@ pub(super) fn path_before<'c>(commits: impl Iterator<Item = &'c Commit>, path: P
     })
 }
 
-/// A job whose path is misspelt, or whose clusters have moved away, would pass and so release the later jobs.
+/// Checks that a path in the job's `files` exists, or that its files were deleted or moved within the job. Otherwise a
+/// job with a misspelt or outdated path would pass, and let the later jobs start.
 pub(super) fn check_exists_or_is_deleted(
     commits: &[Commit],
     path: &Path,
@@ -96,6 +101,7 @@ pub(super) fn check_exists_or_is_deleted(
         let new = path_after(commits, old.clone());
         new.exists() && !fleet.has(&new)
     };
+
     if path.exists() || (former.peek().is_some() && !former.any(has_left_job)) {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! A job of a forge, as its script describes it. Every call to the forge goes through that script.
+//! A GitHub or GitLab CI job, as its script describes it. Every call to git or the API goes through that script.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -16,7 +16,7 @@ use crate::cli::apply::rollout::Stage;
 use crate::cli::fleet::{Fleet, FleetFile};
 use crate::report::rollout::span;
 
-/// It comes on standard input, so that no hook inherits the token.
+/// The description of the running CI job. It is read from standard input, so that no hook inherits the token.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Job {
@@ -24,20 +24,24 @@ pub(super) struct Job {
     token: String,
     /// The folder for the summary and the outputs.
     work: PathBuf,
+    /// The account that writes the job's comments.
     pub account: String,
-    /// The digests of the inputs `name` and `files`.
+    /// The digest of the `name` input, which identifies the job's comment.
     pub name: String,
+    /// The digest of the `files` input, which identifies the job's result in that comment.
     pub files: String,
     pub run: String,
     run_url: String,
-    /// `pull request` and `#`, or GitLab's words.
+    /// The platform's term: "pull request" or "merge request".
     pub noun: String,
+    /// The prefix of a pull request's number: `#`, or `!` on GitLab.
     pub sign: String,
-    /// What the user calls the input `expect`.
+    /// The name of the `expect` input on this platform, for use in messages.
     pub expect_input: String,
+    /// Whether an emoji reaction changes a comment's update time on this platform.
     pub reactions_change_time: bool,
     pub branch: String,
-    /// The commit that the checkout is compared with: the target of a request, or the branch before a push.
+    /// The commit that the checkout is compared with: the target of a pull request, or the branch before a push.
     pub base: String,
     pub request: Option<u64>,
     pub request_commit: String,
@@ -45,25 +49,25 @@ pub(super) struct Job {
     /// Whether a person has started the run, which resumes every stopped rollout.
     #[serde(default)]
     pub is_resume: bool,
-    /// How a person does that. `None`: this workflow can only be re-run.
+    /// The instruction for starting a run that resumes rollouts. `None` if this workflow can only be re-run.
     pub how_to_resume: Option<String>,
 }
 
-/// A request that is merged.
+/// A merged pull request, as GitHub or GitLab reports it.
 #[derive(Clone, Deserialize)]
 pub(super) struct Merge {
     pub number: u64,
-    /// Its own last commit.
+    /// The last commit of the pull request.
     pub commit: String,
-    /// The commit that its merge has moved the branch to.
+    /// The head of the target branch right after the merge.
     pub result: String,
-    /// Whether the forge may have rebased that commit, without naming the new one.
+    /// Whether the platform may have rebased the commit during the merge without reporting the new one.
     #[serde(default, rename = "mayBeRebased")]
     pub may_be_rebased: bool,
     pub time: Time,
 }
 
-/// A comment on the forge.
+/// A comment on a pull request, as GitHub or GitLab returns it.
 #[derive(Clone, Deserialize)]
 pub(super) struct Posted {
     pub id: u64,
@@ -73,7 +77,7 @@ pub(super) struct Posted {
     pub updated: Time,
 }
 
-/// A time of the forge, in whole seconds.
+/// A timestamp from GitHub or GitLab, truncated to whole seconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct Time(pub SystemTime);
@@ -114,12 +118,12 @@ impl Job {
         self.ask("merges", commit)
     }
 
-    /// The last commit of a request. `None`: it is not open.
+    /// Returns the last commit of a pull request, or `None` if the pull request is not open.
     pub(super) fn open_commit(&self, number: u64) -> Result<Option<String>, Finding> {
         Ok(self.ask("open_commit", &number.to_string())?.pop())
     }
 
-    /// The comments of this job's account, the oldest first.
+    /// Returns the comments that this job's account wrote on a pull request, oldest first.
     pub(super) fn comments(&self, number: u64) -> Result<Vec<Posted>, Finding> {
         let mut all: Vec<Posted> = self.ask("comments", &number.to_string())?;
         all.retain(|posted| posted.author.as_ref() == Some(&self.account));
@@ -131,7 +135,7 @@ impl Job {
         self.ask("approvals", &number.to_string())
     }
 
-    /// Replaces the comment with this id, or else adds one.
+    /// Writes a comment on pull request `number`: replaces the comment `id`, or adds a new one.
     pub(super) fn write(&self, number: u64, id: Option<u64>, body: &str) -> Result<(), Finding> {
         let [number, id] =
             [Some(number), id].map(|it| it.map(|it| it.to_string()).unwrap_or_default());
@@ -148,12 +152,14 @@ impl Job {
         self.append("summary.md", "");
     }
 
-    /// Has the script show an `error` or a `warning` beside the job.
+    /// Adds an annotation, which the script shows on the job. `level` is `error` or `warning`.
     pub(super) fn annotate(&self, level: &str, message: &str) {
         self.append("annotations", &format!("{level} {}", message.replace('\n', " ")));
     }
 
-    /// Workflows of earlier releases may have no order, so that is not refused. Returns the warning.
+    /// Annotates the job with a warning if only their names order the `changing` clusters, and returns its text.
+    ///
+    /// This is not an error, because workflows written for earlier releases may define no order.
     pub(super) fn warn_of_unknown_order(
         &self,
         fleet: &Fleet,
@@ -172,7 +178,7 @@ impl Job {
         self.summarize(&message);
     }
 
-    /// Writes what the action's outputs are made from.
+    /// Writes `plans.json` and `applied.json`, from which the script builds the action's outputs.
     pub(super) fn set_outputs<'s>(&self, stages: impl Iterator<Item = &'s Stage<'s>>) {
         for (stage, plan) in stages.filter_map(|stage| Some((stage, stage.plan.as_ref().ok()?))) {
             let file = &plan.source.file;
@@ -184,19 +190,21 @@ impl Job {
         }
     }
 
-    /// The clusters are what they are, even if the runner's disk has no room for these lines.
+    /// Appends a line to a file in the work directory. Errors are ignored, because a full disk on the runner does not
+    /// change what happened to the clusters.
     fn append(&self, file: &str, line: &str) {
         let file = File::options().append(true).open(self.work.join(file));
         let _ = file.and_then(|mut file| writeln!(file, "{line}"));
     }
 
-    /// The answer has one JSON value for each item.
+    /// Calls the script, and parses its output as a sequence of JSON values.
     fn ask<T: DeserializeOwned>(&self, call: &str, argument: &str) -> Result<Vec<T>, Finding> {
         let answer = self.call(call, &[argument.as_ref()], "")?;
         let items = serde_json::Deserializer::from_slice(&answer).into_iter();
         items.collect::<Result<_, _>>().map_err(|error| failed(call).detail(error))
     }
 
+    /// Runs `SCRIPT forge CALL ARGUMENTS` with `input` on standard input, and returns its standard output.
     fn call(&self, call: &str, arguments: &[&OsStr], input: &str) -> Result<Vec<u8>, Finding> {
         let mut command = Command::new(&self.script);
         command.args(["forge", call]).args(arguments).env("ETCDPLAN_CI_TOKEN", &self.token);
@@ -206,6 +214,7 @@ impl Job {
                     child.stdin.take().map_or(Ok(()), |mut it| it.write_all(input.as_bytes()));
                 child.wait_with_output().and_then(|output| written.map(|()| output))
             });
+
         let ended = ended.map_err(|error| failed(call).detail(error))?;
         if ended.status.success() { Ok(ended.stdout) } else { Err(failed(call)) }
     }
@@ -219,7 +228,7 @@ fn failed(call: &str) -> Finding {
 impl TryFrom<String> for Time {
     type Error = String;
 
-    /// A forge may give its times in its own zone.
+    /// Parses an RFC 3339 timestamp, including its UTC offset: the server may use its local time zone.
     fn try_from(text: String) -> Result<Self, String> {
         let parsed = || {
             let local = humantime::parse_rfc3339_weak(text.get(..19)?).ok()?;

@@ -1,4 +1,4 @@
-//! The job `manual`: one run shows the plans and their ids, and a second run with these ids applies them.
+//! The `manual` job: one run shows the plans and their ids, and a second run with these ids applies them.
 
 use crate::base::finding::Finding;
 use crate::cli::Exit;
@@ -20,6 +20,7 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
         false,
         console,
     ));
+
     let (words, exit) = if args.expect.is_empty() {
         ids(&rollout.stages, job)
     } else {
@@ -28,18 +29,21 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
         let way_on = rollout.stop.map(|(_, cause)| several::way_on(cause, exit, "re-run the job"));
         (format!("{}\n\n{}", list(&rollout.rows(), &[]), way_on.unwrap_or_default()), exit)
     };
+
     job.set_outputs(rollout.stages.iter());
     Console::quote(&format!("\n{words}"));
     job.summarize(&words);
     Ok(exit)
 }
 
+/// Returns the message and exit code of a run that only plans. The message has the ids for the second run.
 fn ids(stages: &[Stage<'_>], job: &Job) -> (String, Exit) {
     let ids: Option<Vec<_>> = stages.iter().map(|stage| Some(stage.shown()?.id)).collect();
     let Some(ids) = ids else {
         let exits: Vec<_> = stages.iter().map(|stage| Exit::after(stage.findings())).collect();
         return ("A cluster has no plan that can be applied.".to_owned(), Exit::worst(&exits));
     };
+
     let words =
         "Nothing was applied. To apply this, start another run with the same files and flags";
     (format!("{words}, and set {} to:\n\n    {}", job.expect_input, ids.join(" ")), Exit::Done)

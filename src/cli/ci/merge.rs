@@ -1,4 +1,4 @@
-//! The job `apply`: brings its clusters to its commit as far as that was reviewed, and adds the result to the comments.
+//! The `apply` job: applies the reviewed changes up to its commit, and adds the results to the pull requests' comments.
 
 mod comments;
 mod outcome;
@@ -27,21 +27,22 @@ use outcome::Interruption;
 /// The reverts of unfinished rollouts, by pull request and then by the cluster's index.
 type Reverts = BTreeMap<u64, BTreeMap<usize, RevertExtent>>;
 
+/// The state of one run of the `apply` job.
 struct Run<'a> {
     job: &'a Job,
     fleet: &'a Fleet,
     rollout: Rollout<'a>,
     reviews: Reviews<'a>,
-    /// For each cluster, the place of each of its reviews.
+    /// For each cluster, the pull request and file path of each of its reviews. A direct push has `None`.
     places: Vec<Vec<Option<Place>>>,
-    /// The stops that earlier runs of this job have left, by pull request.
+    /// The rollout stops that earlier runs of this job recorded, by pull request.
     stops: BTreeMap<u64, Stop<String>>,
     /// The pull requests that a person has resumed with this run.
     resumed: BTreeSet<u64>,
     reverts: Reverts,
-    /// The pull requests that it has begun to apply.
+    /// The pull requests that this run has started to apply.
     begun: BTreeSet<u64>,
-    /// The request that this run's commit has merged.
+    /// The pull request whose merge created this run's commit.
     own: Option<u64>,
     /// The newest commit of the branch when it was last fetched.
     newest: String,
@@ -53,33 +54,42 @@ pub(super) fn run(args: &Apply, job: &Job, console: Console) -> Result<Exit, Vec
         let message = "`--no-verify` would delete data that the reviewed plan keeps";
         return Err(Finding::error(code::USAGE, message).into());
     }
+
     let recorder = Recorder::start(Form::Text, None, console)?;
     let fleet = &Fleet::in_order(&args.file, args.recursive)?;
     fleet.name_skipped(console);
+
     let flags = (&args.requests, args.hosts, &args.connection);
     let see = async |file| Sighting::live(file, false, flags, console).await;
     let rollout = Rollout::survey(fleet, &fleet.at_least_one_cluster()?, see)?;
+
     let mut run = Run::new(job, fleet, rollout, console)?;
     for path in &args.file {
         history::check_exists_or_is_deleted(&run.reviews.commits, path, fleet)?;
     }
+
     let due = run.rollout.stages.iter().filter(|it| it.target.verdict(false) == Verdict::Apply);
     let due: Vec<_> = due.map(|stage| stage.file).collect();
     job.warn_of_unknown_order(fleet, &args.file, &due);
     if due.len() > 1 {
         several::check_flags(args)?;
     }
+
     let interruption = run.take_turns(args, recorder).err();
     recorder.end_turns();
     let outcome =
         run.outcome(recorder.is_cancelled().then_some(Interruption::Cancel).or(interruption));
+
     run.report(&outcome);
     run.write_results(&outcome);
     Ok(outcome.exit)
 }
 
 impl<'a> Run<'a> {
-    /// Asks the forge about the clusters that differ, are not well, or are in the push, and about the change before it.
+    /// Loads the reviews, reverts and stops that the rollout needs.
+    ///
+    /// It looks up the clusters that differ from their files, are unhealthy or are touched by the push, and the changes
+    /// just before the push.
     fn new(
         job: &'a Job,
         fleet: &'a Fleet,
@@ -87,6 +97,7 @@ impl<'a> Run<'a> {
         console: Console,
     ) -> Result<Self, Finding> {
         let mut reviews = Reviews::new(job, "HEAD")?;
+
         // After a forced push, or the first one, there is nothing to compare with.
         let pushed = reviews.commits.iter().take_while(|commit| commit.id != job.base).count();
         let mut with_changes = BTreeSet::new();
@@ -96,29 +107,35 @@ impl<'a> Run<'a> {
             stage.target.is_in_push = in_push.is_some();
             with_changes.extend(in_push.filter(|_| stage.differs()));
         }
+
         if let Some(newest) = with_changes.first() {
             reviews.await_request_of(*newest)?;
         }
         let own = reviews.request_of(0)?;
+
         let is_asked = |stage: &Stage<'_>| stage.target.is_in_push || !stage.target.is_settled();
         for stage in rollout.stages.iter().filter(|stage| is_asked(stage)) {
             reviews.of(stage.file)?;
         }
         reviews.ask_about_earlier_changes(pushed, &fleet.clusters())?;
-        // A comment that is at hand may lack a result for its other clusters.
+
+        // A comment that is already loaded may lack a result for its other clusters, so include those too.
         let mut places = vec![Vec::new(); rollout.stages.len()];
         for (stage, places) in rollout.stages.iter_mut().zip(&mut places) {
             if is_asked(stage) || reviews.has_asked_about(stage.file) {
                 (stage.target.reviews, *places) = reviews.of(stage.file)?.into_iter().unzip();
             }
         }
+
         let reverts = find_reverts(job, fleet, &mut rollout.stages, &mut reviews)?;
         rollout.later = other_jobs::later_clusters(&rollout.targets(), fleet, &mut reviews)?;
+
         let (mut stops, mut resumed, begun) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
         for (number, request) in &reviews.requests {
             stops.extend(request.comment().and_then(|it| Some((*number, it.stop_of(&job.files)?))));
             resumed.extend(request.is_resumed_by(job).then_some(*number));
         }
+
         let newest = reviews.commits.first().map(|commit| commit.id.clone()).unwrap_or_default();
         Ok(Self {
             job,
@@ -136,6 +153,7 @@ impl<'a> Run<'a> {
         })
     }
 
+    /// Applies the clusters in order. Before each one, checks the branch for newer commits and records the start.
     fn take_turns(
         &mut self,
         args: &Apply,
@@ -151,12 +169,15 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Finds the clusters that a newer commit has touched. With a written order, those of an earlier job count too.
+    /// Fetches the branch, marks the clusters that newer commits touch as outdated, and holds back reverted changes.
+    ///
+    /// With an order file, every later cluster is outdated too, even if the touched one belongs to an earlier job.
     fn look_at_branch(&mut self) -> Result<(), Finding> {
         let newest = self.job.fetch_branch()?;
         if newest == self.newest {
             return Ok(());
         }
+
         let newer = history::read(self.job, &format!("HEAD..{newest}"))?;
         let first = self.fleet.order.as_ref().and_then(|order| {
             let all = other_jobs::read_each(&order.paths);
@@ -164,6 +185,7 @@ impl<'a> Run<'a> {
             let touched = files.filter(|file| history::touches(&newer, file).next().is_some());
             touched.filter_map(|file| order.position(file)).min()
         });
+
         for stage in &mut self.rollout.stages {
             let position = self.fleet.order.as_ref().and_then(|order| order.position(stage.file));
             stage.target.is_outdated = history::touches(&newer, stage.file).next().is_some()
@@ -178,7 +200,8 @@ impl<'a> Run<'a> {
         RevertFinder::new(self.job, &mut self.reviews).hold_reverted_changes(self.fleet, clusters)
     }
 
-    /// A job that is cancelled may never write again, so it records its beginning in each pull request before it applies.
+    /// Records the start of the apply in each pull request that the cluster at `index` is about to receive. This comes
+    /// first, because a cancelled job may never write again.
     fn begin(&mut self, index: usize) -> Result<(), Finding> {
         let applies = self.rollout.verdicts().get(index) == Some(&Verdict::Apply);
         let stage = self.rollout.stages.get(index).filter(|_| applies);
@@ -217,5 +240,6 @@ fn find_reverts<'j>(
             }
         }
     }
+
     Ok(reverts)
 }

@@ -1,4 +1,4 @@
-//! The clusters outside a job's `files`. It cannot see them, and knows them only from git and the comments.
+//! The clusters outside a job's `files`. The job cannot observe them, and knows them only from git and the comments.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -14,14 +14,15 @@ use crate::topology::is_yaml;
 
 /// A cluster that a comment lists.
 struct Listed {
-    /// Its file, as the comment names it.
+    /// The cluster's topology file, as the comment names it.
     file: String,
-    /// Where that file is now.
+    /// The current path of that file, after any renames.
     path: PathBuf,
     review: Review,
 }
 
-/// The clusters of later jobs, if one of the job's `own` may hold them back.
+/// Returns the clusters of later jobs with their reviews. The list is empty unless one of the job's `own` clusters may
+/// hold them back.
 pub(super) fn later_clusters(
     own: &[Target],
     fleet: &Fleet,
@@ -34,6 +35,7 @@ pub(super) fn later_clusters(
     if !own.iter().any(may_hold) {
         return Ok(Vec::new());
     }
+
     let paths = by_written_order(fleet).unwrap_or_else(|| by_comments(reviews));
     let mut later = Vec::new();
     for others in read_each(&paths) {
@@ -42,6 +44,7 @@ pub(super) fn later_clusters(
             later.push(Target { reviews, ..Target::default() });
         }
     }
+
     Ok(later)
 }
 
@@ -69,7 +72,7 @@ pub(super) fn fleets_with_earlier_clusters(
     fleets
 }
 
-/// Whether a cluster may come before one of the job's `own` in the rollout of a pull request.
+/// Whether the cluster `other` may come before the job's cluster `own` in the rollout of pull request `number`.
 pub(super) fn comes_before(
     other: &FleetFile,
     own: &FleetFile,
@@ -82,13 +85,15 @@ pub(super) fn comes_before(
     if in_job(other).is_some() {
         return in_job(other) < in_job(own);
     }
+
     if let Some(order) = &fleet.order
         && order.position(own).is_some()
     {
         return order.position(other) <= order.position(own);
     }
 
-    // A comment may list its clusters by name, but the cluster of an earlier job would be done by now.
+    // A comment's order may be only alphabetical. So `other` counts as later only if it is also not done, as an earlier
+    // job's cluster would be.
     let mut comments = reviews.requests.get(&number).into_iter().flat_map(Request::comments);
     !comments.any(|comment| {
         let [other, own] = [other, own].map(|file| reviews.position_in(comment, number, file));
@@ -108,19 +113,21 @@ pub(super) fn waiting_files(
     waiting.map(|it| it.file).collect()
 }
 
-/// A path that was deleted has no clusters.
+/// Reads the topology files under each path. Skips paths that were deleted or cannot be listed.
 pub(super) fn read_each(paths: &[PathBuf]) -> Vec<Fleet> {
     let existing = paths.iter().filter(|path| path.exists());
     existing.filter_map(|path| Fleet::read(slice::from_ref(path), true).ok()).collect()
 }
 
+/// Returns the order file's paths from the job's first cluster onwards.
 fn by_written_order(fleet: &Fleet) -> Option<Vec<PathBuf>> {
     let order = fleet.order.as_ref()?;
     let first = fleet.clusters().into_iter().filter_map(|file| order.position(file)).min()?;
     Some(order.paths.get(first..)?.to_vec())
 }
 
-/// Only the workflow then knows the order of its jobs, so any unfinished cluster may come later.
+/// Returns the files of all clusters that the comments list as not done. Without an order file, only the workflow knows
+/// the order of its jobs, so any of them may come later.
 fn by_comments(reviews: &Reviews<'_>) -> Vec<PathBuf> {
     let all = reviews.requests.values().flat_map(|request| {
         request.comments().flat_map(|comment| listed(comment, request, reviews))

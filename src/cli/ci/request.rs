@@ -1,4 +1,4 @@
-//! The job `plan`: shows in a request what its merge would change, and fails if that could not be applied.
+//! The `plan` job: comments on a pull request with what its merge would change, and fails if that cannot be applied.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
@@ -22,9 +22,10 @@ use crate::rollout::decision::Shown;
 use crate::rollout::markers::Comment;
 use crate::topology::is_yaml;
 
+/// The start of the hidden marker in a comment that warns of a grown plan.
 const NOTICE: &str = "<!-- etcdplan:notice ";
 
-/// The plans of a request.
+/// The plans made for a pull request, with their Markdown report and exit code.
 struct Planned<'f> {
     stages: Vec<Stage<'f>>,
     markdown: String,
@@ -32,7 +33,7 @@ struct Planned<'f> {
 }
 
 impl Planned<'_> {
-    /// The clusters that it touches.
+    /// Returns the clusters that the pull request touches.
     fn own(&self) -> impl Iterator<Item = &Stage<'_>> + Clone {
         self.stages.iter().filter(|stage| stage.target.is_in_push)
     }
@@ -41,6 +42,7 @@ impl Planned<'_> {
 pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit, Vec<Finding>> {
     let number =
         job.request.ok_or_else(|| Finding::error(code::USAGE, "the event has no pull request"))?;
+
     let fleet =
         check_paths_exist(&args.file).and_then(|()| Fleet::in_order(&args.file, args.recursive));
     let planned = fleet
@@ -52,6 +54,7 @@ pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit
         let markdown = markdown(&failure(&file.to_string_lossy(), &why));
         Planned { stages: Vec::new(), markdown, exit: console.fail(&why) }
     });
+
     job.set_outputs(planned.own());
     let objection = if job.is_merge_queue {
         job.summarize(&planned.markdown);
@@ -62,6 +65,7 @@ pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit
         let forecast = forecast.transpose()?.unwrap_or_default();
         comment_on(number, &mut planned, &forecast, args, job)?
     };
+
     if planned.exit != Exit::Done {
         job.annotate("error", "A cluster has no plan that can be applied. The comment says why.");
     }
@@ -69,6 +73,7 @@ pub(super) fn run(args: &args::Plan, job: &Job, console: Console) -> Result<Exit
         job.annotate("error", words);
         job.summarize(words);
     }
+
     Ok(objection.filter(|_| planned.exit == Exit::Done).map_or(planned.exit, |(_, exit)| exit))
 }
 
@@ -82,7 +87,8 @@ fn check_paths_exist(paths: &[PathBuf]) -> Result<(), Finding> {
         .help("correct the job's `files`"))
 }
 
-/// The other clusters are planned too, because the run after the merge also applies what still waits for them.
+/// Plans and reports the clusters that the pull request touches. Outside a merge queue, the other clusters are planned
+/// too, because the run after the merge also applies their pending changes.
 fn plan<'f>(
     fleet: &'f Fleet,
     args: &args::Plan,
@@ -92,6 +98,7 @@ fn plan<'f>(
     fleet.name_skipped(console);
     let touched = plan::files_to_plan(fleet, args, console)?;
     let files = if job.is_merge_queue { touched.clone() } else { fleet.clusters() };
+
     let names = &FileNames::new(fleet, &args.file);
     let see = async |file| match args.live {
         Some(_) => OneFile::new(file, names, args).plan(console).await.map(Sighting::recorded),
@@ -104,10 +111,12 @@ fn plan<'f>(
     for stage in &mut stages {
         stage.target.is_in_push = touched.iter().any(|file| file.path == stage.file.path);
     }
+
     let own = stages.iter().filter(|stage| stage.target.is_in_push);
     let plans = own.clone().map(|stage| stage.plan.clone()).collect();
     let (results, exit) = plan::report(&touched, plans, names, args, console)?;
     let mut markdown = results.render(Format::Markdown, false, console);
+
     let changing: Vec<_> = own
         .filter(|stage| stage.differs() || stage.plan.is_err())
         .map(|stage| stage.file)
@@ -115,10 +124,12 @@ fn plan<'f>(
     if let Some(words) = job.warn_of_unknown_order(fleet, &args.file, &changing) {
         markdown = format!("{markdown}\n{}\n", alert("WARNING", &[words]));
     }
+
     Ok(Planned { stages, markdown, exit })
 }
 
-/// The queue may merge a request with others that it was not planned with.
+/// Returns an error message and exit code if a cluster would get a change that the comment did not show. A merge queue
+/// can combine a pull request with others that it was not planned with.
 fn check_queue(
     number: u64,
     planned: &Planned<'_>,
@@ -127,10 +138,12 @@ fn check_queue(
     let commit = job.open_commit(number)?;
     let comment = own_comment(&job.comments(number)?, job).map(|(_, comment)| comment);
     let comment = comment.filter(|comment| comment.commit == commit).unwrap_or_default();
+
     let is_unshown = |stage: &&Stage<'_>| {
         let shown = shown_in(&comment, stage).zip(stage.target.seen.as_ref());
         stage.differs() && !shown.is_some_and(|(shown, seen)| shown.covers(seen))
     };
+
     Ok(named(planned.own().filter(is_unshown)).map(|files| {
         let words = format!(
             "In the queue, {files} would get a change that the comment of {} {number} did not show. Once the pull requests ahead of it are merged, update its branch, and review the new plan.",
@@ -140,7 +153,8 @@ fn check_queue(
     }))
 }
 
-/// Writes the comment. Returns why the request must not be merged, although its plans can be applied.
+/// Writes the plan comment. Returns a message and exit code if the pull request must not be merged even though its
+/// plans may be valid.
 fn comment_on(
     number: u64,
     planned: &mut Planned<'_>,
@@ -151,6 +165,7 @@ fn comment_on(
     let notes = [forecast.note(), deleted(planned, args, job)?];
     let mut posted = job.comments(number)?;
     let (id, earlier) = own_comment(&posted, job).map(|(it, comment)| (it.id, comment)).unzip();
+
     if planned.markdown.is_empty() {
         planned.markdown = format!("This {} changes no cluster's file.\n", job.noun);
         Console::quote(&planned.markdown);
@@ -158,6 +173,7 @@ fn comment_on(
             return Ok(None);
         }
     }
+
     let footer = format!("Planned for commit {} in {}.", job.request_commit, job.run_link());
     let mut comment = Comment::new(
         &job.name,
@@ -168,8 +184,9 @@ fn comment_on(
         comment.extend_heading(&sentence);
     }
     notes.iter().flatten().for_each(|note| comment.add_note(note));
+
     let earlier = earlier.unwrap_or_default();
-    // A plan that fails keeps what was shown before it, or the next one would have nothing to be compared with.
+    // If a plan failed, keep the record of the previous one, so that the next plan can be compared with it.
     let shown = planned.own().filter_map(|stage| {
         let shown = stage
             .shown()
@@ -190,10 +207,12 @@ fn comment_on(
         );
         return Ok(None);
     }
+
     if let Some(notice) = notice(planned, &earlier, &posted, job) {
         job.write(number, None, &notice)?;
         posted = job.comments(number)?;
     }
+
     job.write(number, id, &comment.to_string())?;
     if job.reactions_change_time
         && let Some((own, mut written)) = own_comment(&job.comments(number)?, job)
@@ -202,6 +221,7 @@ fn comment_on(
         written.written = Some(humantime::format_rfc3339_seconds(own.updated.0).to_string());
         job.write(number, Some(own.id), &written.to_string())?;
     }
+
     let lacks_id = |stage: &&Stage<'_>| {
         stage.shown().is_some_and(|it| it.is_change) && shown_in(&comment, stage).is_none()
     };
@@ -212,10 +232,12 @@ fn comment_on(
         );
         return Ok(Some((words, Exit::Refused)));
     }
+
     check_approvals(number, &posted, job)
 }
 
-/// An edit of the comment notifies nobody, and no forge dismisses an approval for it.
+/// Builds an extra comment if a plan now does more than was shown before, unless that is already posted. Editing the
+/// plan comment is not enough: an edit notifies nobody, and dismisses no approval.
 fn notice(
     planned: &Planned<'_>,
     earlier: &Comment,
@@ -229,19 +251,22 @@ fn notice(
         else {
             return false;
         };
-        // A changed base brings other files into the request, and its diff shows them.
+        // A changed base brings other files into the pull request. Its diff shows them, so they need no notice.
         let Some(position) = position_of(earlier, &stage.file.real_path) else { return false };
         earlier.last_shown(position).map_or(is_same_commit, |it| {
             (is_same_commit || it.footprint.is_some()) && it.is_exceeded_by(seen)
         })
     };
+
     let files = named(planned.own().filter(does_more))?;
     let ids: String = planned.own().filter_map(|stage| Some(stage.shown()?.id)).collect();
     let marker = format!("{NOTICE}name={} plans={} -->", job.name, sha256(ids.as_bytes()));
+
     // An earlier attempt may have ended between the two comments.
     let planned_at = own_comment(posted, job).map(|(own, _)| own.updated);
     let is_posted =
         posted.iter().any(|it| it.body.starts_with(&marker) && Some(it.created) > planned_at);
+
     let words = format!(
         "**The plan for {files} now does more,** and the cluster has changed since the last plan. The diff of the files does not show that."
     );
@@ -252,6 +277,7 @@ fn notice(
     (!is_posted).then(|| format!("{marker}\n{}\n", alert("WARNING", &[words, way_on])))
 }
 
+/// Returns an error message and exit code if the latest approval predates the latest notice that the plan has grown.
 fn check_approvals(
     number: u64,
     posted: &[Posted],
@@ -261,19 +287,22 @@ fn check_approvals(
     let Some(notice) = posted.iter().rfind(|it| it.body.starts_with(&marker)) else {
         return Ok(None);
     };
+
     let is_outdated =
         job.approvals(number)?.into_iter().max().is_some_and(|last| last < notice.created);
     let words = "The plan does more than when it was approved. Read it, approve again, and then re-run this check.";
     Ok(is_outdated.then(|| (words.to_owned(), Exit::Stale)))
 }
 
-/// A cluster still has a file if another one is planned for a member that the deleted file has.
+/// Builds a warning about the cluster files that the pull request deletes. A file is not listed if it has a peer URL of
+/// a cluster that the pull request plans, because that cluster still has a file.
 fn deleted(planned: &Planned<'_>, args: &args::Plan, job: &Job) -> Result<Option<String>, Finding> {
     let diff =
         "--literal-pathspecs diff --name-only --relative --find-renames=100% --diff-filter=D -z";
     let diff = diff.split(' ').chain([&job.base, "HEAD", "--"]).map(OsStr::new);
     let names =
         job.git(&diff.chain(args.file.iter().map(|path| path.as_os_str())).collect::<Vec<_>>())?;
+
     let members = planned.own().flat_map(|stage| &stage.plan).flat_map(|plan| &plan.base.members);
     let mut files = Vec::new();
     for name in names.split(|byte| *byte == 0).map(OsStr::from_bytes) {
@@ -287,6 +316,7 @@ fn deleted(planned: &Planned<'_>, args: &args::Plan, job: &Job) -> Result<Option
             files.extend((has_members && !is_planned).then_some(file));
         }
     }
+
     let words = "A cluster without a file keeps running, and is no longer checked. To destroy it, use the manual run before you merge.";
     Ok((!files.is_empty())
         .then(|| alert("WARNING", &[format!("**Deleted:** {}", spans(&files)), words.to_owned()])))
@@ -301,6 +331,7 @@ fn shown_in(comment: &Comment, stage: &Stage<'_>) -> Option<Shown> {
     comment.shown(position_of(comment, &stage.file.real_path)?)
 }
 
+/// Formats the clusters' files as a list. Returns `None` if there are none.
 fn named<'s>(stages: impl Iterator<Item = &'s Stage<'s>>) -> Option<String> {
     let files: Vec<_> =
         stages.map(|stage| stage.file.path.to_string_lossy().into_owned()).collect();

@@ -89,7 +89,8 @@ impl<'r, 'j> RevertFinder<'r, 'j> {
         Ok(extent)
     }
 
-    /// Names the first of the `earlier` clusters that has reverted a change which `file` still has.
+    /// Returns the file of the first `earlier` cluster in which the pull request's change was reverted while `file`
+    /// still has it.
     fn find_revert(
         &mut self,
         number: u64,
@@ -126,6 +127,7 @@ impl<'r, 'j> RevertFinder<'r, 'j> {
         let newest = newer.first().map_or_else(|| "HEAD".to_owned(), |commit| commit.id.clone());
         let path = path_after(newer, file.real_path.clone());
         let now = self.files_of(newest).topology(&path)?;
+
         Ok(after.zip(now).map(|(after, now)| FileHistory { before, after, now }))
     }
 

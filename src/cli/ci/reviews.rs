@@ -1,4 +1,4 @@
-//! Finds the reviews of a cluster: the comments of the requests that have touched its file.
+//! Finds the reviews of a cluster: the comments on the pull requests that touched its file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,21 +13,23 @@ use crate::rollout::decision::Review;
 use crate::rollout::markers::Comment;
 use crate::rollout::stop::Stop;
 
-/// How many commits without a comment are asked about for one cluster. One that is older than its pipeline has no comment in any.
+/// How many commits without a plan comment are looked up for one cluster. The limit is needed because a cluster that
+/// predates its pipeline has no comment in its whole history.
 const DEPTH: usize = 8;
 
-/// The same for the commits of one rebase.
+/// The maximum number of commits that are assumed to come from one rebase.
 const REBASED: usize = 20;
 
-/// The forge's answers, each of which is asked for once.
+/// A branch's history, with a cache of the pull requests and comments fetched from GitHub or GitLab.
 pub(super) struct Reviews<'j> {
     job: &'j Job,
     pub commits: Vec<Commit>,
-    /// The commits after those: of the pull request that the job plans, or pushed since its run began.
+    /// The commits that are newer than `commits`: those of the pull request being planned, or those pushed since the
+    /// run began.
     pub newer: Vec<Commit>,
-    /// The request of each commit that was asked about, by the commit's index.
+    /// The pull request number of each commit that was looked up, by the commit's index.
     numbers: BTreeMap<usize, Option<u64>>,
-    /// The commits that only their time connects with a pull request.
+    /// The indexes of the commits whose pull request was guessed from their commit time.
     guessed: BTreeSet<usize>,
     pub requests: BTreeMap<u64, Request>,
 }
@@ -35,23 +37,24 @@ pub(super) struct Reviews<'j> {
 /// A merged pull request.
 pub(super) struct Request {
     merge: Merge,
-    /// How many commits are newer than its merge.
+    /// How many commits are newer than this pull request's merge.
     pub age: usize,
     /// The comment with the job's `name`, and its id.
     pub own: Option<(u64, Comment)>,
-    /// The comments with other names.
+    /// The comments of jobs with a different `name`, and their ids.
     pub others: Vec<(u64, Comment)>,
 }
 
-/// Where a review is.
+/// The location of a review: a pull request, and a file in it.
 #[derive(Clone)]
 pub(super) struct Place {
     pub number: u64,
-    /// The path that the cluster's file had then.
+    /// The path of the cluster's file in that pull request.
     pub path: PathBuf,
 }
 
-/// The reviews of a cluster back to one that is done, the newest first. A direct push has no place.
+/// A cluster's reviews with their locations, newest first, back to the first one that is done. A direct push has no
+/// location.
 pub(super) type Found = Vec<(Review, Option<Place>)>;
 
 impl Request {
@@ -63,17 +66,19 @@ impl Request {
         self.own.iter().chain(&self.others).map(|(_, comment)| comment)
     }
 
+    /// Whether this run resumes the pull request's rollout: a person started it, or it re-runs the run that stopped.
     pub(super) fn is_resumed_by(&self, job: &Job) -> bool {
         job.is_resume || self.comment().is_some_and(|it| it.has_stopped(&job.files, &job.run))
     }
 
-    /// Whether a person has asked for its change despite a revert. Retrying a revert that failed does not ask for that.
+    /// Whether a person has asked to apply this pull request despite a revert. Re-running a failed revert does not
+    /// count.
     pub(super) fn is_released_by(&self, job: &Job) -> bool {
         job.is_resume
             || self.comment().is_some_and(|comment| comment.was_held(&job.files, &job.run))
     }
 
-    /// Whether its comments list a cluster that is not done.
+    /// Whether a comment on this pull request lists a cluster that is not done.
     pub(super) fn is_unfinished(&self) -> bool {
         self.comments()
             .any(|comment| comment.files().any(|(position, _)| !comment.review(position).is_done))
@@ -93,7 +98,8 @@ impl<'j> Reviews<'j> {
         })
     }
 
-    /// As the run after the merge of the job's pull request will find them, without that request's own review.
+    /// Reads the history as the run after the merge of the job's pull request will find it, without that pull request's
+    /// own review.
     pub(super) fn after_merge(job: &'j Job) -> Result<Self, Finding> {
         let mut reviews = Self::new(job, &job.base)?;
         reviews.commits.insert(0, Commit::default());
@@ -101,12 +107,12 @@ impl<'j> Reviews<'j> {
         Ok(reviews)
     }
 
-    /// The reviews of one of the job's clusters.
+    /// Returns the reviews of one of the job's clusters, from the comments with the job's `name`.
     pub(super) fn of(&mut self, file: &FleetFile) -> Result<Found, Finding> {
         self.find(file, |request| request.comment().into_iter().collect())
     }
 
-    /// The same for a cluster of another job, whose `name` is unknown.
+    /// Returns the reviews of another job's cluster. All comments are searched, because that job's `name` is unknown.
     pub(super) fn under_any_name(&mut self, file: &FleetFile) -> Result<Found, Finding> {
         self.find(file, |request| request.comments().collect())
     }
@@ -118,12 +124,14 @@ impl<'j> Reviews<'j> {
     ) -> Result<Found, Finding> {
         let touches = history::touches(&self.commits, file);
         let touches: Vec<_> = touches.map(|(index, path)| (index, path.to_owned())).collect();
+
         let (mut all, mut last) = (Found::new(), None);
         for (index, path) in touches {
             let misses = all.iter().filter(|(review, _)| review.request.is_none()).count();
             if misses >= DEPTH && !self.is_known(index) {
                 continue;
             }
+
             let number = self.request_of(index)?;
             let lists_it =
                 |request: &Request| request.comments().any(|it| position_of(it, &path).is_some());
@@ -134,6 +142,7 @@ impl<'j> Reviews<'j> {
                 continue;
             }
             last = number;
+
             let request = number.and_then(|number| self.requests.get(&number));
             let review =
                 request.map(|it| self.review(it, &comments(it), &path)).unwrap_or_default();
@@ -143,6 +152,7 @@ impl<'j> Reviews<'j> {
                 break;
             }
         }
+
         // A pull request without a comment is not older than the pipeline if an earlier one has a comment.
         for (review, place) in all.iter_mut().rev().skip_while(|(it, _)| it.request.is_none()) {
             review.request = place.as_ref().map(|place| place.number);
@@ -150,8 +160,10 @@ impl<'j> Reviews<'j> {
         Ok(all)
     }
 
-    /// Goes back from the commit with this index, until it finds a change that has its result. The others were finished
-    /// by hand, or their result was lost. Left open, they would stop a later run at a cluster that does not answer.
+    /// Loads the reviews of earlier changes, going back from commit `start` until one is not open.
+    ///
+    /// The open ones were finished manually, or their result was lost. If they stayed open, a later run would stop at a
+    /// cluster that does not answer.
     pub(super) fn ask_about_earlier_changes(
         &mut self,
         start: usize,
@@ -168,12 +180,13 @@ impl<'j> Reviews<'j> {
         Ok(())
     }
 
-    /// Whether a pull request that has touched this file was already asked about.
+    /// Whether any pull request that touched this file is already loaded.
     pub(super) fn has_asked_about(&self, file: &FleetFile) -> bool {
         history::touches(&self.commits, file).any(|(index, _)| self.is_known(index))
     }
 
-    /// For some seconds after a merge, a forge may list no pull request for its commit.
+    /// Waits up to seven seconds for the commit at `index` to have a pull request. Just after a merge, GitHub or GitLab
+    /// may not list it yet.
     pub(super) fn await_request_of(&mut self, index: usize) -> Result<(), Finding> {
         for seconds in [1, 2, 4] {
             if self.request_of(index)?.is_some() {
@@ -231,11 +244,12 @@ impl<'j> Reviews<'j> {
         position_of(comment, &self.path_at(self.last_commit_of(number)?, file))
     }
 
-    /// The number of the request that has brought the commit with this index.
+    /// Returns the number of the pull request that introduced the commit at `index`, and loads its comments.
     pub(super) fn request_of(&mut self, index: usize) -> Result<Option<u64>, Finding> {
         if let Some(known) = self.numbers.get(&index) {
             return Ok(*known);
         }
+
         let Some(commit) = self.commits.get(index) else { return Ok(None) };
         let later = self.commits.iter().take(index + 1).rev();
         let merges = self.job.merges_of(&commit.id)?;
@@ -243,6 +257,7 @@ impl<'j> Reviews<'j> {
         let merge = merge.or_else(|| merges.iter().find(|merge| merge.may_be_rebased));
         let is_rebased =
             (2..=REBASED).contains(&later.take_while(|it| it.may_be_rebased_with(commit)).count());
+
         let number = match merge {
             Some(merge) if self.requests.contains_key(&merge.number) => Some(merge.number),
             Some(merge) => Some(self.load(merge.clone(), index)?),
@@ -252,6 +267,7 @@ impl<'j> Reviews<'j> {
             }
             None => None,
         };
+
         self.numbers.insert(index, number);
         Ok(number)
     }
@@ -262,12 +278,14 @@ impl<'j> Reviews<'j> {
         self.load(merge.clone(), *age).map(drop)
     }
 
+    /// Fetches and caches the comments of a merged pull request, and returns its number.
     fn load(&mut self, merge: Merge, age: usize) -> Result<u64, Finding> {
         let (number, mut own, mut others) = (merge.number, None, Vec::new());
         for posted in self.job.comments(number)? {
             let Some(mut comment) = Comment::parse(&posted.body) else { continue };
-            // The merge can come between the check that the request is open and the comment. Each result is written
-            // after this check, and a new plan replaces the whole comment.
+            // A plan written after the merge is not a review. That happens if the merge comes just after the `plan` job
+            // saw the pull request open. A comment with a result has been through this check, and a new plan would have
+            // replaced it entirely.
             let is_late = !comment.has_result() && written_at(&comment, &posted) > merge.time;
             comment.commit.take_if(|commit| is_late || *commit != merge.commit);
             if comment.name != self.job.name {
@@ -276,6 +294,7 @@ impl<'j> Reviews<'j> {
                 own = Some((posted.id, comment));
             }
         }
+
         self.requests.insert(number, Request { merge, age, own, others });
         Ok(number)
     }
@@ -306,6 +325,9 @@ impl<'j> Reviews<'j> {
         }
     }
 
+    /// Returns how many commits are newer than the latest stop of a pull request's rollout, or `None` if it is not
+    /// stopped.
+    ///
     /// A stop counts for every job, under any name, until a later pull request resumes the rollout.
     fn stop_age(&self, request: &Request) -> Option<usize> {
         let Job { files, run, .. } = self.job;
@@ -316,13 +338,15 @@ impl<'j> Reviews<'j> {
             Stop::Undated => 0,
         });
         let age = ages.min()?;
+
         let mut later =
             self.requests.values().filter(|it| it.age < age).filter_map(Request::comment);
         (!later.any(|comment| comment.resumes(request.merge.number))).then_some(age)
     }
 }
 
-/// The jobs may spell one path in different ways.
+/// Returns the position of a file in a comment. Resolved paths are compared, because jobs may spell one path
+/// differently.
 pub(super) fn position_of(comment: &Comment, path: &Path) -> Option<usize> {
     let is_it = |file: &str| {
         // A link has another name than its target.

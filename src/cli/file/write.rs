@@ -23,6 +23,7 @@ pub(in crate::cli) fn save(plan: &Document, path: &Path) -> Result<(), Finding> 
         let message = format!("`{}` exists and is not a plan", path.display());
         return Err(Finding::error("E0004", message).help("name another file"));
     }
+
     let folder = folder.unwrap_or(Path::new("."));
     let write = || {
         fs::create_dir_all(folder)?;
@@ -33,6 +34,7 @@ pub(in crate::cli) fn save(plan: &Document, path: &Path) -> Result<(), Finding> 
         let placed = if exists { file.persist(path) } else { file.persist_noclobber(path) };
         placed.map_err(|error| error.error)
     };
+
     write().map(drop).map_err(|error: io::Error| unwritable(path, &error))
 }
 
@@ -45,13 +47,14 @@ pub(in crate::cli) fn read_back(plan: &Document) -> Result<(), Finding> {
         .detail("this is a bug in etcdplan; nothing was changed"))
 }
 
-/// Writes a file atomically, in place of any that is there. The umask applies to `mode`.
+/// Writes a file atomically, replacing any existing one. The umask applies to `mode`.
 pub(in crate::cli) fn replace(path: &Path, text: &str, mode: u32) -> Result<(), Finding> {
     let write = || {
         // A rename would replace `/dev/stdout` itself.
         if path.starts_with("/dev/fd") || path.parent() == Some("/dev".as_ref()) {
             return File::options().append(true).open(path)?.write_all(text.as_bytes());
         }
+
         let mut options = tempfile::Builder::new();
         options.permissions(fs::Permissions::from_mode(mode));
         let mut file = options.tempfile_in(path.with_file_name("."))?;

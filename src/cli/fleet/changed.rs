@@ -9,13 +9,13 @@ use crate::base::finding::Finding;
 use crate::cli::file;
 use crate::cli::fleet::{FleetFile, resolved};
 
-/// Each is [`resolved`].
+/// The [`resolved`] paths of a set of changed files.
 #[derive(Default)]
 pub(in crate::cli) struct ChangedPaths(pub BTreeSet<PathBuf>);
 
 impl ChangedPaths {
-    /// Reads paths that are separated by NUL, or else by line breaks. A misread name would leave a cluster out in
-    /// silence, so a list in another encoding is an error.
+    /// Reads paths that are separated by NUL, or else by line breaks. A list in UTF-16, or with quoted names or tabs,
+    /// is an error, because a misread name would silently skip a cluster.
     pub(in crate::cli) fn read(list: &Path) -> Result<Self, Finding> {
         let bytes = file::read(list)?;
         let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
@@ -32,10 +32,12 @@ impl ChangedPaths {
         if has_lines && names.iter().any(|name| name.starts_with(b"\"") || name.contains(&b'\t')) {
             return Err(file::unreadable(list, &"a line has quotes or a tab").help(help));
         }
+
         Ok(Self(names.into_iter().map(|name| resolved(OsStr::from_bytes(name).as_ref())).collect()))
     }
 
-    /// A listed folder counts for all files in it: that is how git lists a submodule, or a link to a folder.
+    /// Whether `file`, or a file that it extends, has changed. A listed directory counts for all files in it: that is
+    /// how git lists a submodule, or a link to a directory.
     pub(in crate::cli) fn touches(&self, file: &FleetFile) -> bool {
         file.inputs().flat_map(|input| input.ancestors()).any(|path| self.0.contains(path))
     }

@@ -16,8 +16,8 @@ pub(super) struct Listing {
     skipped_folders: BTreeSet<PathBuf>,
 }
 
-/// Expands each folder in `paths`. A file that is named twice keeps its first place, so `-f all/staging all` states
-/// an order.
+/// Expands each directory in `paths` into its YAML files. A file that is named twice keeps its first position, so
+/// `-f all/staging all` puts staging first.
 pub(super) fn list(paths: &[PathBuf], is_recursive: bool) -> Result<Listing, Finding> {
     let mut listing = Listing::default();
     for path in paths {
@@ -25,6 +25,7 @@ pub(super) fn list(paths: &[PathBuf], is_recursive: bool) -> Result<Listing, Fin
             listing.files.push(path.clone());
             continue;
         }
+
         let mut found = Listing::default();
         found.search(path, is_recursive)?;
         if found.files.is_empty() {
@@ -34,21 +35,24 @@ pub(super) fn list(paths: &[PathBuf], is_recursive: bool) -> Result<Listing, Fin
             }
             return Err(error);
         }
+
         listing.files.extend(found.files);
         listing.skipped_folders.extend(found.skipped_folders);
     }
+
     let mut seen = BTreeSet::new();
     listing.files.retain(|file| seen.insert(in_resolved_folder(file)));
     Ok(listing)
 }
 
 impl Listing {
-    /// Names the skipped folders that have a YAML file which was not `read` for another reason.
+    /// Builds the warning about skipped directories. Omits those whose YAML files were all `read` anyway.
     pub(super) fn warning(&self, read: &BTreeSet<&PathBuf>) -> Option<Finding> {
         let skipped = self.skipped_folders.iter().filter(|folder| has_unread_file(folder, read));
         let (links, folders): (Vec<_>, Vec<_>) = skipped.partition(|folder| folder.is_symlink());
         let message = format!("skipped {}", counted(links.len() + folders.len(), "folder"));
         let mut warning = Finding::warning("W0141", message);
+
         if !folders.is_empty() {
             let named = |folder: &&PathBuf| format!("{} was not searched", code(folder.display()));
             warning = warning
@@ -61,10 +65,12 @@ impl Listing {
                 .details(links.iter().map(named))
                 .help("to include a link to a directory, name it in the command");
         }
+
         (!warning.details.is_empty()).then_some(warning)
     }
 
-    /// A link to a folder is not followed: a pull request can add one to any folder of this machine.
+    /// Adds the YAML files in `folder` to the listing. Links to directories are not followed, because a pull request
+    /// can add a link to any directory on this machine.
     fn search(&mut self, folder: &Path, is_recursive: bool) -> Result<(), Finding> {
         for path in visible_entries(folder)? {
             if is_yaml(&path) && path.is_file() {
@@ -79,7 +85,7 @@ impl Listing {
     }
 }
 
-/// A folder that cannot be searched may have one.
+/// Whether a directory may contain a YAML file that is not in `read`. An unreadable directory is assumed to.
 fn has_unread_file(folder: &Path, read: &BTreeSet<&PathBuf>) -> bool {
     if folder.is_symlink() {
         let target = resolved(folder);

@@ -1,20 +1,21 @@
-//! What each cluster's plan is called in the folder of `--out`, and its recording in the folder of `--live`.
+//! The file names of each cluster's plan in the `--out` directory, and of its recording in the `--live` directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::cli::fleet::{Fleet, FleetFile, in_resolved_folder, resolved};
 
-/// The names follow from all files, so `--changed` does not alter them.
+/// Maps each topology file to the paths of its plan and its recording. The names are derived from all files, so
+/// `--changed` does not alter them.
 pub(in crate::cli) struct FileNames<'f> {
     /// For each file, its absolute path without the extension.
     stems: BTreeMap<&'f Path, PathBuf>,
-    /// The folder whose subfolders are repeated in the names. `None`: the names have no folders.
+    /// The directory that the names are relative to. If `None`, they are plain file names.
     root: Option<PathBuf>,
 }
 
 impl<'f> FileNames<'f> {
-    /// `paths` are the arguments that the fleet was read from.
+    /// Chooses a distinct name for each cluster. `paths` are the arguments that the fleet was read from.
     pub(in crate::cli) fn new(fleet: &'f Fleet, paths: &[PathBuf]) -> Self {
         let clusters = fleet.clusters();
         let whole: Vec<_> = clusters.iter().map(|file| in_resolved_folder(&file.path)).collect();
@@ -23,6 +24,7 @@ impl<'f> FileNames<'f> {
         if !are_distinct(stems.iter()) {
             stems = whole;
         }
+
         let is_flat =
             !fleet.is_recursive && are_distinct(stems.iter().map(|stem| stem.file_name()));
         Self {
@@ -35,13 +37,16 @@ impl<'f> FileNames<'f> {
         named(folder, self.name(file), ".plan.json")
     }
 
-    /// A recording may also have more or fewer of the file's folders in its name, if that name fits no other file.
-    /// So one folder of recordings serves for any part of the clusters.
+    /// Returns the path of a cluster's recording in `folder`.
+    ///
+    /// If the usual one is missing, the name may have more or fewer parent directories, provided that it fits no other
+    /// file. So one directory of recordings works for any subset of the clusters.
     pub(in crate::cli) fn recording(&self, folder: &Path, file: &FleetFile) -> PathBuf {
         let usual = named(folder, self.name(file), ".json");
         if usual.exists() {
             return usual;
         }
+
         let stem = self.stem(file);
         let endings = stem.ancestors().skip(1).filter_map(|start| stem.strip_prefix(start).ok());
         let is_unique =

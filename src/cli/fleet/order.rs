@@ -1,4 +1,4 @@
-//! The order of a rollout, which a repository writes once.
+//! The order file, `etcdplan-order.txt`, in which a repository defines the order of its rollouts.
 
 use std::path::{Path, PathBuf};
 
@@ -12,14 +12,14 @@ const NAME: &str = "etcdplan-order.txt";
 pub(super) const BY_NAME: &str = "The clusters in a directory are applied by name, so `prod` comes before `staging`. \
     Write their order into `etcdplan-order.txt`.";
 
-/// Files and folders, one on each line, relative to the file that lists them.
+/// A parsed order file. It lists files and directories, one per line, relative to itself.
 pub(in crate::cli) struct Order {
     file: PathBuf,
     pub(in crate::cli) paths: Vec<PathBuf>,
 }
 
 impl Order {
-    /// Reads the nearest order in this folder or above it, within the repository.
+    /// Reads the nearest order file in `path` or its ancestors, up to the root of the repository.
     pub(super) fn find(path: &Path) -> Result<Option<Self>, Finding> {
         for folder in resolved(path).ancestors() {
             let file = folder.join(NAME);
@@ -37,17 +37,18 @@ impl Order {
         Ok(None)
     }
 
-    /// The number of the first line that has this file.
+    /// Returns the index of the first entry that is this file or contains it.
     pub(in crate::cli) fn position(&self, file: &FleetFile) -> Option<usize> {
         let own = in_resolved_folder(&file.path);
         self.paths.iter().position(|path| own.starts_with(path) || own.starts_with(resolved(path)))
     }
 
-    /// A misspelt line must not put staging behind production.
+    /// Fails if no entry covers `file`. Otherwise a misspelt line could put production before staging.
     pub(super) fn check_has(&self, file: &FleetFile) -> Result<(), Finding> {
         if self.position(file).is_some() {
             return Ok(());
         }
+
         let message = format!("{} is missing from the rollout order", code(file.path.display()));
         let here = resolved(".".as_ref());
         let order = code(self.file.strip_prefix(here).unwrap_or(&self.file).display());
@@ -55,7 +56,8 @@ impl Order {
             .help(format!("add the file or its directory to {order}")))
     }
 
-    /// Sorted by name, `prod` comes before `staging`.
+    /// Builds the error for subdirectories without an order file. Sorting them by name would put `prod` before
+    /// `staging`.
     pub(super) fn is_missing(folder: &Path) -> Finding {
         let message =
             format!("the order of the subdirectories of {} is unknown", code(folder.display()));

@@ -9,17 +9,20 @@ use crate::cli::backup::verify::Checked;
 use crate::cli::file;
 use crate::report::gauges::{Gauges, label};
 
-/// In `--metrics backups/*.db`, the flag takes the first backup for its file.
+/// Refuses to overwrite a file that holds something other than metrics. In `--metrics backups/*.db`, the flag would
+/// take the first backup as its value.
 pub(super) fn check_is_replaceable(asked: &Verify) -> Result<(), Finding> {
     let Some(path) = &asked.metrics else { return Ok(()) };
     if !file::can_be_read_again(path) || path.starts_with("/dev/stdout") {
         return Ok(());
     }
+
     let mut start = Vec::new();
     let read = File::open(path).and_then(|file| file.take(7).read_to_end(&mut start));
     if read.is_ok() && b"# HELP ".starts_with(&start) {
         return Ok(());
     }
+
     let message = format!("`--metrics` would replace `{}`, which holds no metrics", path.display());
     Err(Finding::error("E0004", message).help("name another file"))
 }
@@ -27,16 +30,18 @@ pub(super) fn check_is_replaceable(asked: &Verify) -> Result<(), Finding> {
 /// Replaces the file of `--metrics` in one step, so that the collector never reads half of it.
 pub(super) fn write(asked: &Verify, all: &[Checked<'_>], now: i64) -> Result<(), Finding> {
     let Some(path) = &asked.metrics else { return Ok(()) };
+
     let mut page = Gauges::default();
     for Checked { argument, file, result } in all {
         let cluster = file.as_ref().and_then(|file| file.cluster.clone()).unwrap_or_default();
         page.common = vec![
-            // The collector refuses equal series, also from two files.
+            // The collector rejects duplicate series even across files, so this label tells the two checks apart.
             label("check", if asked.restore { "restore" } else { "verify" }),
             label("cluster", cluster.name),
             label("cluster_id", cluster.id.unwrap_or_default()),
             label("path", argument.display()),
         ];
+
         page.gauge("backup_ok", "Whether the backup has passed the check.");
         page.sample(&[], u8::from(result.is_ok()));
         page.gauge("backup_checked_timestamp_seconds", "When the backup was checked.")
@@ -50,5 +55,6 @@ pub(super) fn write(asked: &Verify, all: &[Checked<'_>], now: i64) -> Result<(),
             page.gauge("backup_keys", "The keys in the backup.").sample(&[], backup.keys);
         }
     }
+
     file::replace(path, &page.text(), 0o644)
 }

@@ -18,14 +18,15 @@ use crate::rollout::stop::{Attempt, Stop};
 /// A cluster for which a pull request has an open review.
 struct Part<'r> {
     row: &'r Row,
-    /// The path of its file in that pull request.
+    /// The path of the cluster's file in that pull request.
     path: &'r Path,
-    /// Whether it has had its change, and the comment does not say so yet.
+    /// Whether the cluster has received the reviewed change, and the comment does not record that yet.
     is_newly_used_up: bool,
 }
 
 impl Run<'_> {
-    /// This text remains if the runner is lost.
+    /// Adds "Being applied" to a pull request's comment. The text says how to resume, because it remains if the runner
+    /// is lost.
     pub(super) fn write_beginning(&mut self, number: u64) -> Result<(), Finding> {
         let (id, mut comment) = self.current_comment(number)?;
         let words = format!(
@@ -35,6 +36,7 @@ impl Run<'_> {
         );
         let earlier = Earlier::of(&comment, &self.job.files, &BTreeSet::new());
         let text = alert("NOTE", &[words, earlier.warnings]);
+
         let stop = self.stops.get(&number).filter(|_| !self.resumed.contains(&number)).cloned();
         comment.update(Update {
             stop,
@@ -44,7 +46,8 @@ impl Run<'_> {
         self.job.write(number, id, &comment.to_string())
     }
 
-    /// A result that cannot be written fails nothing: the cluster shows the finished apply, and a later run records it.
+    /// Writes the result into each comment that needs an update. A failed write is only a warning: the cluster shows
+    /// the finished apply, and a later run records it.
     pub(super) fn write_results(&mut self, outcome: &Outcome) {
         let (job, now) = (self.job, OnceCell::new());
         let now = || now.get_or_init(|| job.fetch_branch().map_or(Stop::Undated, Stop::At)).clone();
@@ -54,6 +57,7 @@ impl Run<'_> {
             let earlier = self.stops.get(&number).cloned();
             let stop =
                 Attempt { has_begun, is_resumed, end: outcome.end }.stop(earlier.clone(), now);
+
             let matters_elsewhere = stop != earlier && !self.outside(number).is_empty();
             if (has_begun || matters_elsewhere || self.has_news(number, outcome))
                 && self.write_result(number, outcome, stop).is_err()
@@ -67,12 +71,14 @@ impl Run<'_> {
         }
     }
 
+    /// Whether this run has anything to report in the comment of pull request `number`.
     fn has_news(&self, number: u64, outcome: &Outcome) -> bool {
         let comment = self.reviews.requests.get(&number).and_then(Request::comment);
         let is_stale = comment.is_some_and(|it| it.unfinished_result(&self.job.files).is_some());
         let warns = comment.is_some_and(|it| !it.has_result()) && !self.outside(number).is_empty();
         let is_own = self.own == Some(number);
         let is_news = |part: &Part<'_>| part.row.verdict != Verdict::Pass || part.is_newly_used_up;
+
         let rows = self.rows_for(number, outcome);
         (is_own && (outcome.failure.is_some() || is_stale || warns))
             || comment
@@ -89,6 +95,7 @@ impl Run<'_> {
         let (id, mut comment) = self.current_comment(number)?;
         let rows = self.rows_for(number, outcome);
         let (parts, outside) = (self.parts(number, &rows), self.outside(number));
+
         let is_own = self.own == Some(number);
         let is_unfinished = parts.iter().any(|part| !part.row.verdict.is_settled())
             || (stop.is_some() && !outside.is_empty());
@@ -109,7 +116,7 @@ impl Run<'_> {
         let list = Earlier::of(&comment, &self.job.files, &reverted).list_with(&listed);
         let text = self.result(failure, &list, &outside);
 
-        // Whoever repeats a run that has failed elsewhere does not mean to resume this rollout.
+        // Re-running a job that failed for a different pull request must not resume this rollout.
         let has_stopped_here = parts.iter().any(|it| matches!(it.row.verdict, Verdict::Stop(_)));
         let may_resume = has_stopped_here || (is_own && failure.is_some());
         let mut update = Update {
@@ -119,6 +126,7 @@ impl Run<'_> {
             unchanged: reverted,
             ..self.update(number, state, text)
         };
+
         for Part { row, path, is_newly_used_up } in parts {
             let positions = match row.verdict {
                 Verdict::Done if row.has_received_change() => &mut update.applied,
@@ -130,13 +138,15 @@ impl Run<'_> {
             positions
                 .insert(position_of(&comment, path).unwrap_or_else(|| comment.add_file(&file)));
         }
+
         comment.drop_outside_warnings();
         comment.update(update);
         self.job.write(number, id, &comment.to_string())?;
+
         for (id, mut other) in
             self.reviews.requests.get(&number).iter().flat_map(|it| it.others.clone())
         {
-            // Its own job may be about to write, and neither forge can refuse a stale edit.
+            // Skip a comment whose own job may be about to write: GitHub and GitLab cannot reject a stale edit.
             if !other.is_being_applied() && other.drop_outside_warnings() {
                 self.job.write(number, Some(id), &other.to_string())?;
             }
@@ -144,7 +154,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The job's rows for one pull request's comment. A revert counts once it has reached its cluster.
+    /// Returns the job's result rows for one pull request's comment. A row is marked as reverted once the revert has
+    /// reached its cluster.
     fn rows_for(&self, number: u64, outcome: &Outcome) -> Vec<Row> {
         let mut rows = outcome.rows.clone();
         for (index, extent) in self.reverts.get(&number).into_iter().flatten() {
@@ -176,7 +187,8 @@ impl Run<'_> {
         })
     }
 
-    /// Another job may have written its own result meanwhile. A new comment has no id.
+    /// Fetches the job's comment and its id again, because another job may have written its result meanwhile. If there
+    /// is none, returns a new comment without an id.
     fn current_comment(&mut self, number: u64) -> Result<(Option<u64>, Comment), Finding> {
         self.reviews.reload(number)?;
         let (id, comment) =
@@ -184,7 +196,7 @@ impl Run<'_> {
         Ok((id, comment.unwrap_or_else(|| Comment::new(&self.job.name, None, ""))))
     }
 
-    /// A result that records nothing new.
+    /// Builds a comment update with this state and text, which records no stop and no cluster as done.
     fn update(&self, number: u64, state: State, text: String) -> Update<'_> {
         let (job, run) = (self.job.files.as_str(), self.job.run.as_str());
         let (applied, unchanged, used_up, stop, may_resume) = Default::default();
@@ -204,7 +216,8 @@ impl Run<'_> {
         }
     }
 
-    /// A pull request that is older than the pipeline gets no comment, so it has no parts.
+    /// Returns the job's clusters for which a pull request has an open review. A pull request that predates the
+    /// pipeline gets no comment, so it has none, unless it is this run's own.
     fn parts<'r>(&'r self, number: u64, rows: &'r [Row]) -> Vec<Part<'r>> {
         let clusters = self.rollout.stages.iter().zip(&self.places).zip(rows);
         let parts = clusters.filter_map(|((stage, places), row)| {
@@ -224,13 +237,14 @@ impl Run<'_> {
         parts.collect()
     }
 
+    /// Returns the files of a pull request whose changes still wait for other jobs.
     fn outside(&self, number: u64) -> BTreeSet<String> {
         let request = self.reviews.requests.get(&number);
         request.map(|it| waiting_files(it, self.fleet, &self.reviews)).unwrap_or_default()
     }
 }
 
-/// What earlier attempts of a job have written.
+/// The applied files and their warnings, as earlier attempts of a job recorded them in a comment.
 struct Earlier {
     applied: Vec<String>,
     warnings: String,
@@ -242,6 +256,7 @@ impl Earlier {
         let applied =
             comment.files().filter(|(at, _)| positions.contains(at)).map(|(_, file)| file);
         let applied: Vec<_> = applied.collect();
+
         let lines = comment.unfinished_result(job).into_iter().flat_map(str::lines);
         let is_of_applied = |line: &&str| {
             applied.iter().any(|it| line.starts_with(&format!("- Warning for {}", span(it))))

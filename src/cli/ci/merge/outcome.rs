@@ -14,12 +14,13 @@ use crate::rollout::decision::{Cause, Need, Review, Verdict};
 use crate::rollout::markers::OUTSIDE;
 use crate::rollout::stop::JobEnd;
 
-/// What has ended a job, if no cluster has.
+/// A reason why a job ended early that is not about any cluster.
 #[derive(Clone, Copy)]
 pub(super) enum Interruption {
     Cancel,
+    /// The branch could not be fetched.
     NoFetch,
-    /// Its beginning could not be written into a comment.
+    /// The start of the apply could not be recorded in a comment.
     NoRecord,
 }
 
@@ -36,11 +37,13 @@ pub(super) struct Failure {
 }
 
 impl Run<'_> {
+    /// Determines how the job ended, its exit code, and the next step for the operator.
     pub(super) fn outcome(&self, interruption: Option<Interruption>) -> Outcome {
         let (mut exit, resume) = (self.rollout.exit(), self.how_to_resume("re-run this job"));
         let (mut end, mut headline) = (JobEnd::Failed, "The rollout has stopped");
         let stop =
             self.rollout.stop.and_then(|(at, cause)| Some((self.rollout.stages.get(at)?, cause)));
+
         let next_step = match (interruption, stop) {
             // The last step may have finished, but the cancel was also meant for the later jobs.
             (Some(Interruption::Cancel), _) => {
@@ -80,10 +83,12 @@ impl Run<'_> {
                 };
             }
         };
+
         let failure = (exit != Exit::Done).then_some(Failure { headline, next_step });
         Outcome { exit, end, rows: self.rollout.rows(), failure }
     }
 
+    /// Writes the outcome to the job's log, summary, outputs and annotations.
     pub(super) fn report(&self, Outcome { rows, failure, .. }: &Outcome) {
         let (job, outside) = (self.job, self.left_to_other_jobs());
         let due = self
@@ -94,14 +99,17 @@ impl Run<'_> {
             .filter(|(stage, row)| row.verdict != Verdict::Pass || stage.turn.is_some());
         let due = due.map(|(stage, _)| stage);
         job.set_outputs(due.clone());
-        // A turn has printed its own plan.
+
+        // Print the stopped cluster's plan only if no apply has printed it.
         let stopped = self.rollout.stop.and_then(|(index, _)| self.rollout.stages.get(index));
         let unshown = several::results(stopped.into_iter().filter(|stage| stage.turn.is_none()));
         let _ = self.console.print(&unshown.render(Format::Text, false, self.console));
+
         let result = self.result(failure.as_ref(), &list(rows, &[]), &outside);
         Console::quote(&format!("\n{result}").replace("\n> ", "\n").replace("\n>", "\n"));
         job.summarize(&result);
         job.summarize(&several::results(due).render(Format::Markdown, false, self.console));
+
         for line in warnings(rows).into_iter().chain(outside_line(&outside)) {
             job.annotate("warning", line.trim_start_matches("- "));
         }
@@ -110,7 +118,7 @@ impl Run<'_> {
         }
     }
 
-    /// The result as a coloured box. `outside` has the files that are left to other jobs.
+    /// Formats the result as a Markdown alert box. `outside` has the files that are left to other jobs.
     pub(super) fn result(
         &self,
         failure: Option<&Failure>,
@@ -122,6 +130,7 @@ impl Run<'_> {
             None if outside.is_empty() => ("NOTE", "The rollout has finished"),
             None => ("WARNING", "This job has finished"),
         };
+
         let lines: Vec<_> = list.lines().map(str::to_owned).chain(outside_line(outside)).collect();
         let mut paragraphs =
             vec![format!("**{headline}** in {}.", self.job.run_link()), lines.join("\n")];
@@ -161,6 +170,7 @@ impl Run<'_> {
         }
     }
 
+    /// Builds the instructions for continuing a rollout that stopped at `stage`.
     fn next_step(&self, stage: &Stage<'_>, cause: Cause, exit: Exit) -> String {
         let (noun, resume) = (&self.job.noun, self.how_to_resume("re-run this job"));
         let revert = format!("To cancel the change instead, revert its whole {noun}.");
@@ -169,6 +179,7 @@ impl Run<'_> {
         );
         let is_refused = stage.target.seen.as_ref().is_some_and(|seen| seen.need == Need::Refused);
         let lacks_request = stage.target.reviews.first().is_some_and(|it| it.request.is_none());
+
         match cause {
             Cause::Outdated => self.after_handover(),
             Cause::Unreviewed if is_refused => {
@@ -224,7 +235,8 @@ impl Run<'_> {
         sentences.collect::<Vec<_>>().join(" ")
     }
 
-    /// The newer run may be over, and does not continue a stopped rollout by itself.
+    /// Builds the hint for a run that a newer commit has superseded. It says how to resume, because the newer run may
+    /// be over, and does not continue a stopped rollout by itself.
     fn after_handover(&self) -> String {
         let newest = &self.newest;
         let resume = self.how_to_resume("re-run that run");
