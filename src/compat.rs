@@ -1,6 +1,6 @@
-//! What only earlier releases need: their file formats, and their functions and paths in the library.
+//! Compatibility with earlier releases: their file formats, and their library functions and module paths.
 //!
-//! A function here is a thin front of the engine, and never a copy of it. New work does not call these.
+//! Each function here is a thin wrapper around the engine, never a copy of it. New code does not call these functions.
 
 pub(crate) mod format1;
 mod host_check;

@@ -1,4 +1,4 @@
-//! What the project's own tests need of the engine. This is no part of any release, and changes without notice.
+//! Re-exports the engine items that the project's own tests need. They are not public API, and change without notice.
 
 pub use crate::apply::run::{Observed, Run};
 pub use crate::apply::run_loop::{Environment, run_plan};
@@ -33,7 +33,7 @@ pub use crate::rollout::markers::Comment;
 pub use crate::rollout::stop::{Attempt, JobEnd, Stop, fixed_rollouts};
 pub use crate::topology::schema::file_schema;
 
-// The boundary, and the phases of the commands above it.
+// The backend traits, and the command phases that are built on them.
 pub use crate::apply::before_first_step::{
     Notices, PlanAge, check_before_first_step, client_for, prepare_recovery,
 };
@@ -56,7 +56,7 @@ pub use crate::plan::hooks::HookCall;
 pub use crate::plan::job::{Job, JobKind};
 pub use crate::topology::hooks::{Hook, Hooks as HookPrograms};
 
-// What the simulated world needs to answer as a real one does.
+// The items that the simulation needs to answer as real clusters and hosts do.
 pub use crate::cluster::op::{AlarmKind, StepKind};
 pub use crate::evidence::certificates::Certificates;
 pub use crate::evidence::comparison::{Agreement, Verification};
@@ -81,5 +81,5 @@ pub use crate::machines::local_settings::LocalSettings;
 pub use crate::plan::preflight::emptiness::of_disks as check_disks_are_empty;
 pub use crate::plan::preflight::review_findings;
 
-/// Takes each line that a script or a program prints.
+/// A callback that receives each line that a script or a program prints.
 pub type Say<'a> = crate::base::text::Say<'a>;

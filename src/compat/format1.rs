@@ -23,7 +23,7 @@ pub(crate) use journal::journal_line;
 pub(crate) use plan::SavedPlan;
 pub(crate) use recording::observation;
 
-/// Whether a text is a plan or a recording of this format.
+/// Whether `text` is a plan or a recording of format 1.
 pub(crate) fn is_format_of(text: &str) -> bool {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]

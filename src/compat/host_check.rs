@@ -14,7 +14,7 @@ use crate::evidence::hosts::HostFacts;
 use crate::plan::start_obstacles::{Occasion, Start};
 use crate::plan::{Plan, Step};
 
-/// What was found on the hosts of the members.
+/// The results of checking each member's host, by member id.
 pub type Peers = BTreeMap<MemberId, Facts>;
 
 /// All findings about a host on which a job will start etcd, from the results of the caller's own check.
@@ -31,6 +31,7 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
         Check::Other => true,
     });
     let mut findings: Vec<_> = obstacles.map(|problem| problem.finding.clone()).collect();
+
     let settings = facts.settings.iter().chain(&facts.new_settings);
     let values: Values =
         settings.map(|(name, value)| (Key::from_variable(name), value.clone())).collect();
@@ -46,10 +47,12 @@ pub fn judge(plan: &Plan, job: &Job, facts: &Facts, peers: &Peers) -> Vec<Findin
         peers: &peers.values().map(|peer| &peer.readiness).collect::<Vec<_>>(),
     };
     findings.extend(start.check_readiness());
+
     findings.extend(changed_settings(host, facts));
     findings
 }
 
+/// Returns a finding that lists the settings that will change on `host`, if there are any.
 fn changed_settings(host: &str, facts: &Facts) -> Option<Finding> {
     let refused = facts.problems.iter().find(|problem| problem.check == Check::Settings);
     let change = || {
@@ -59,6 +62,7 @@ fn changed_settings(host: &str, facts: &Facts) -> Option<Finding> {
         let old = facts.settings.get(name).map(|old| format!("- {name}={old}"));
         old.into_iter().chain([format!("+ {name}={new}")])
     });
+
     let finding = refused.map_or_else(change, |problem| problem.finding.clone()).details(lines);
     (!facts.new_settings.is_empty()).then_some(finding)
 }

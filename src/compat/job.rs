@@ -1,5 +1,5 @@
-//! The released [`Job`], and the released functions that take one. The engine's job names its kind, which this type
-//! shows only by the shape of its fields.
+//! The public [`Job`] of earlier releases, and the functions that take one. The engine's job has an explicit kind,
+//! which the conversion infers from this type's fields.
 
 use std::collections::BTreeMap;
 
@@ -24,11 +24,11 @@ pub struct Job {
     pub step: usize,
     /// The member, as the plan calls it.
     pub member: Name,
-    /// What is done to it.
+    /// The task to perform for the member.
     pub task: HostTask,
-    /// The member as the cluster lists it, or did before it was removed. None: it is not listed yet.
+    /// The member as the cluster lists it, or did before it was removed. `None` if it is not listed yet.
     pub live: Option<LiveMember>,
-    /// Its entry in the topology file. `None`: the member is being removed.
+    /// The member's entry in the topology file. `None` if the member is being removed.
     pub entry: Option<MemberSpec>,
     /// Every member that the cluster lists, including this one, each with a unique name.
     pub members: Vec<(Name, Urls)>,
@@ -66,6 +66,7 @@ impl Job {
         self.for_engine().settings()
     }
 
+    /// Converts to the engine's job, inferring its kind from `recovery` and `members`.
     pub(super) fn for_engine(&self) -> job::Job {
         let Self { plan, step, member, task, live, entry, members, cluster, recovery } =
             self.clone();
@@ -75,6 +76,7 @@ impl Job {
             None if matches!(&*members, [(only, _)] if *only == member) => JobKind::Bootstrap,
             None => JobKind::Change,
         };
+
         let (plan, step) = (Some(plan), Some(step));
         job::Job {
             plan,
@@ -91,6 +93,7 @@ impl Job {
         }
     }
 
+    /// Converts the engine's job to the public type.
     fn released(job: job::Job) -> Self {
         let job::Job { plan, step, member, task, kind, live, entry, members, cluster, .. } = job;
         let (plan, step) = (plan.unwrap_or_default(), step.unwrap_or_default());

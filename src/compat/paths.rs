@@ -1,4 +1,5 @@
-//! The modules of earlier releases whose items live elsewhere now. `lib.rs` and the folders export them.
+//! The public module paths of earlier releases, whose items are defined elsewhere. `lib.rs` and the top-level modules
+//! export them.
 
 /// Writes a topology file for an existing cluster.
 pub mod adopt {
@@ -12,7 +13,7 @@ pub mod data {
     pub use crate::storage::read_backup;
 }
 
-/// What happens to each member.
+/// Compares the topology with the live cluster to find each member's change.
 pub mod diff {
     pub use crate::compat::planning::between;
     pub use crate::plan::diff::{Change, ChangeKind, Requests, pair};

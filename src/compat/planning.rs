@@ -32,7 +32,7 @@ pub struct PlanOptions {
     pub warnings: Vec<Finding>,
     /// Restarts and replacements requested on the command line.
     pub requests: Requests,
-    /// `--allow-outage`.
+    /// Whether steps may stop the cluster from accepting writes (`--allow-outage`).
     pub allow_outage: bool,
 }
 
@@ -57,6 +57,7 @@ pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
     let mut seen = Recording::default();
     seen.evidence.remains =
         RecoveryEvidence { survey: survey.clone(), v2_keys, ..RecoveryEvidence::default() };
+
     let task = Task::Recover { in_place: false };
     in_format_2(make(
         topology,
@@ -65,8 +66,10 @@ pub fn recover(topology: &Topology, survey: &Survey, source: &Source) -> Plan {
     ))
 }
 
-/// A `Plan` can hold neither a change id nor a requirement. Only a topology with the text `(withheld)` gives these plans
-/// a requirement.
+/// Converts to a `Plan` of format 2, and recomputes its id.
+///
+/// This drops the change id and any requirement, which a `Plan` cannot hold. Here, only a topology with the text
+/// `(withheld)` produces a requirement.
 fn in_format_2(document: Document) -> Plan {
     let format_version = json::FORMAT_VERSION.to_owned();
     let plan = Plan { format_version, plan_id: String::new(), ..document.into_plan() };
@@ -95,7 +98,7 @@ impl From<PlanOptions> for Request {
     }
 }
 
-/// Compares what is wanted with what is live: a change for every member, in the order of names.
+/// Compares the topology with the live cluster, and returns a change for every member, sorted by name.
 ///
 /// # Errors
 ///
@@ -138,7 +141,7 @@ impl Plan {
         Ok(document.into_plan())
     }
 
-    /// Appends a step, unless the rule book refuses it or a run could not be resumed after it.
+    /// Appends a step, unless a safety rule refuses it or a run could not be resumed after it.
     pub fn push(&mut self, step: Step) -> Result<(), Vec<Finding>> {
         self.push_judged(step, &NamedEvidence::default())
     }

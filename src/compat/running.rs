@@ -48,7 +48,8 @@ pub trait World {
     fn now(&self) -> Duration;
 }
 
-/// A world has no evidence, and no way to prepare a step.
+/// Adapts a `World` to the engine's run loop. It supplies no extra evidence, and its only preparation for a step is
+/// `pause`.
 impl<W: World> Environment for W {
     async fn observe(&mut self) -> Observed {
         self.look().await.into()
@@ -110,15 +111,17 @@ impl Cluster {
         if is_begun != finished || seen.leader.is_none() {
             return Ok(());
         }
+
         let state = if finished { ApplyState::Finished(None) } else { ApplyState::Begun(None) };
-        // The caller may start members with any settings, so their record is dropped.
+        // The caller may start members with any settings, so the record of their settings is cleared.
         last_apply::write(self, holder, plan_id, seen, state, &SettingsRecord::default(), None)
             .await
             .map(drop)
     }
 }
 
-/// A run of a plan. Each observation shows its position, so it stores only what an observation cannot show.
+/// The state machine of a run. It derives its progress from each observation, and stores only what an observation
+/// cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p>(run::Run<'p>);
 
@@ -144,14 +147,14 @@ impl<'p> Run<'p> {
     }
 }
 
-/// What a run knows of its cluster.
+/// A run's knowledge of its cluster: the last observation, and the completed actions that etcd cannot show.
 #[derive(Clone, Debug)]
 pub struct Known<'p> {
     /// The plan that is performed.
     pub plan: &'p Plan,
-    /// What etcd showed when it last answered.
+    /// The last successful observation.
     pub seen: Observation,
-    /// What this run has done on machines, and its backup.
+    /// The actions that this run has completed on hosts, and its backup.
     pub done: Vec<Action>,
 }
 
@@ -174,6 +177,7 @@ impl Known<'_> {
         self.clone().with_progress(|progress| progress.shows(act))
     }
 
+    /// Calls `ask` with the engine's form of this state, and stores any changes back.
     fn with_progress<T>(&mut self, ask: impl FnOnce(&mut Progress<'_>) -> T) -> T {
         let plan = self.plan.clone().into();
         let mut progress = Progress::new(&plan, mem::take(&mut self.seen));

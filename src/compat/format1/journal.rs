@@ -17,7 +17,7 @@ struct Line {
 #[derive(Deserialize)]
 #[serde(tag = "entry", rename_all = "camelCase")]
 enum Entry {
-    /// Only the first run of a plan holds the plan.
+    /// The start of a run. Only the first run of a plan holds the plan.
     Begun {
         by: String,
         plan: Option<Value>,
@@ -48,9 +48,10 @@ enum Outcome {
     Completed,
 }
 
-/// Reads a line. `None`: it is damaged, or has another format.
+/// Parses a journal line of format 1. Returns `None` if it is damaged or has a different format.
 pub(crate) fn journal_line(line: &str) -> Option<ShownLine> {
     let Line { at, entry } = serde_json::from_str(line).ok()?;
+
     let text = match &entry {
         Entry::Begun { by, plan: Some(plan) } => {
             format!("{by} applies plan {}", plan.get("planID")?.as_str()?)
@@ -64,6 +65,7 @@ pub(crate) fn journal_line(line: &str) -> Option<ShownLine> {
         Entry::Stopped { code, reason } => format!("{code}: {reason}"),
         Entry::Complete => "every step is done".to_owned(),
     };
+
     let kind = match &entry {
         Entry::Begun { by, .. } => LineKind::Begin { by: by.clone() },
         Entry::Stopped { code, .. } => LineKind::End { code: Some(code.clone()) },
@@ -74,5 +76,6 @@ pub(crate) fn journal_line(line: &str) -> Option<ShownLine> {
         Entry::Begun { plan, .. } => plan.map(|plan| plan.to_string()),
         _ => None,
     };
+
     Some(ShownLine { at, text, plan, kind })
 }

@@ -205,7 +205,7 @@ pub(super) struct Recovery {
     pub(super) reason: String,
     pub(super) lost: Vec<Name>,
     pub(super) survivors: Vec<Survivor>,
-    /// What may be missing afterwards.
+    /// Descriptions of the data that may be missing after the recovery.
     pub(super) missing: Vec<String>,
     #[serde(rename = "rebirth")]
     pub(super) new_cluster: Option<NewCluster>,
@@ -241,7 +241,7 @@ pub(super) enum Origin {
 }
 
 impl SavedPlan {
-    /// Reads a plan, unless it was edited.
+    /// Parses a plan of format 1. Fails if its id shows that it was edited.
     pub(crate) fn from_json(text: &str) -> Result<Self, Finding> {
         let json: Value = json::read(text).map_err(unreadable)?;
         if json.get("plans").is_some() {
@@ -251,6 +251,7 @@ impl SavedPlan {
             let message = "the plan was changed after it was made";
             return Err(Finding::error("E0413", message).help(HELP));
         }
+
         Self::unchecked(text)
     }
 
@@ -261,6 +262,7 @@ impl SavedPlan {
         if plan.is_rest_of_recovery() { Ok(plan) } else { Self::from_json(text) }
     }
 
+    /// Parses a plan without checking its id.
     fn unchecked(text: &str) -> Result<Self, Finding> {
         let plan: Self = serde_json::from_str(text).map_err(unreadable)?;
         Ok(Self { json: json::read(text).map_err(unreadable)?, ..plan })
@@ -270,7 +272,7 @@ impl SavedPlan {
         self.steps.first().is_some_and(|step| step.id.0 > 1)
     }
 
-    /// The cluster that the plan was made for.
+    /// Reconstructs the observation that the plan was made from.
     pub(super) fn observation(&self) -> Observation {
         let Base { members, version, db_size, disturbances } = &self.base;
         let member = |BaseMember { live, .. }: &BaseMember| {
@@ -278,6 +280,7 @@ impl SavedPlan {
             let started_at = steps.find_map(|step| step.parameters.started_before);
             LiveMember { started_at, db_size: *db_size, ..live.clone() }
         };
+
         let mut live = Observation {
             format_version: json::FORMAT_VERSION.to_owned(),
             observed_at: self.created_at.clone(),
@@ -298,7 +301,7 @@ impl SavedPlan {
         self.overrides.contains(&Override::AllowOutage)
     }
 
-    /// Its refusals, then its warnings.
+    /// Returns the plan's refusals, followed by its warnings.
     pub(super) fn findings(&self) -> Vec<Finding> {
         let file = &self.source.file;
         let refusals = self.refusals.iter().map(|refusal| refusal.finding(Severity::Refusal, file));

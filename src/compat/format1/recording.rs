@@ -46,7 +46,7 @@ struct Member {
 enum Condition {
     Unstarted,
     Running(Status),
-    /// It refused our certificate or user.
+    /// The member rejected the client's certificate or user.
     Barred {
         reason: Text,
     },
@@ -68,6 +68,7 @@ struct Status {
     started_at: Option<u64>,
 }
 
+/// The answer to a yes-or-no check of a member, such as whether the leader sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum V2KeysReport {
@@ -99,13 +100,14 @@ impl From<String> for AlarmedMember {
     }
 }
 
-/// Reads a recording.
+/// Parses a recording of format 1, and converts it to an observation.
 pub(crate) fn observation(text: &str) -> Result<Observation, Finding> {
     let old: Recording = serde_json::from_str(text).map_err(|error| {
         Finding::error("E0131", "cannot read this as a recorded observation")
             .detail(error)
             .help("record the cluster again: `etcdplan observe > live.json`")
     })?;
+
     let leader = old.members.iter().find(|member| Some(member.id) == old.leader);
     let raft_index = leader.and_then(Member::status).map(|status| status.raft_index);
     let mut live = Observation {
@@ -119,7 +121,8 @@ pub(crate) fn observation(text: &str) -> Result<Observation, Finding> {
         ..Observation::default()
     };
     add_disturbances(&mut live, &old.disturbances);
-    // It passes the same checks as every other recording.
+
+    // Go through JSON, so that the result passes the same checks as every other recording.
     Observation::from_json(&json::write(&live))
 }
 
@@ -133,10 +136,12 @@ pub(super) fn add_disturbances(live: &mut Observation, all: &[Disturbance]) {
             member.health = Health::Corrupt;
         }
     }
+
     let sound = live.voters().filter(|voter| voter.health != Health::Corrupt).count();
     let is_minority = Standing { healthy: sound, ..live.standing() }.has_quorum();
     let corrupt =
         if is_minority && !is_corrupt(None) { Today::Corrupt } else { Today::Inconsistent };
+
     for disturbance in all {
         let (kind, evidence) = match disturbance {
             Disturbance::NoSpace { member } => (Today::NoSpace, member.evidence(live)),
@@ -145,7 +150,7 @@ pub(super) fn add_disturbances(live: &mut Observation, all: &[Disturbance]) {
             Disturbance::LeaderDisputed => (Today::Election, "leaders differ".into()),
             Disturbance::TermMoving => (Today::Election, "the term is rising".into()),
             Disturbance::ListsDiffer => (Today::ListsDiffer, "member lists differ".into()),
-            // The health of the members shows it.
+            // The members' health already shows a lost quorum.
             Disturbance::NoQuorum => continue,
         };
         live.disturbances
@@ -169,6 +174,7 @@ impl Member {
             Condition::Barred { reason } | Condition::Silent { reason } => Some(reason.clone()),
             Condition::Unstarted | Condition::Running(_) => None,
         };
+
         LiveMember {
             id: self.id,
             name: self.name.clone(),

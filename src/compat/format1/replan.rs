@@ -19,7 +19,8 @@ use crate::plan::{self, Plan, PlanOptions};
 use crate::topology::{TopologyFile, load_values};
 
 impl SavedPlan {
-    /// Today's plan with the same steps. Without one, this plan is stale.
+    /// Plans again with the current planner, and returns the new plan if it has the same steps. Otherwise, fails as
+    /// stale. A refused plan and a recovery always fail.
     pub(crate) fn planned_again(&self) -> Result<Document, Vec<Finding>> {
         if !self.applyable {
             let refusals =
@@ -33,12 +34,15 @@ impl SavedPlan {
                 .help("plan the recovery again, with the same flags")
                 .into());
         }
+
         let TopologyFile { topology, mut warnings, extra_policy, .. } =
             load_values(&self.source.file, &as_file(&self.topology))
                 .map_err(|findings| refused(&findings))?;
+
         let id = &self.plan_id;
         let message = format!("plan {id} has format 1, and was planned again with the same steps");
         warnings.push(Finding::warning("W0410", message));
+
         let options = PlanOptions {
             source: self.source.clone(),
             warnings,
@@ -48,10 +52,12 @@ impl SavedPlan {
             },
             allow_outage: self.allows_outage(),
         };
+
         let live = Observation::from_json(&json::write(&self.observation()))?;
         let request =
             Request { removes_failed_joins: extra_policy.removes_failed_joins, ..options.into() };
         let today = make(&topology, &live.into(), &request);
+
         self.check_same_steps(&today)?;
         Ok(today)
     }
@@ -60,11 +66,13 @@ impl SavedPlan {
         if !today.applyable {
             return Err(refused(&today.findings));
         }
+
         let saved: Vec<_> = self.steps.iter().map(Effect::saved).collect();
         let planned: Vec<_> = today.steps.iter().map(Effect::planned).collect();
         if saved == planned {
             return Ok(());
         }
+
         Err(stale()
             .detail(format!("saved: {}", listed(&saved, &today.base)))
             .detail(format!("now: {}", listed(&planned, &today.base)))
@@ -72,7 +80,8 @@ impl SavedPlan {
     }
 }
 
-/// The part of a step that is compared. Any healthy voter can be the next leader, not only the one that was saved.
+/// The parts of a step that must match in the saved and the new plan. The next leader is not among them, because any
+/// healthy voter will do.
 #[derive(PartialEq, Eq)]
 struct Effect<'a> {
     kind: &'static str,
@@ -85,7 +94,7 @@ struct Effect<'a> {
 enum Target<'a> {
     Live(MemberId),
     New(&'a Name),
-    /// A run chooses the member that a backup is read from.
+    /// No particular member. Used for a backup, whose source the run chooses.
     Cluster,
 }
 
@@ -119,7 +128,7 @@ impl<'a> Effect<'a> {
     }
 }
 
-/// `addLearner infra3, start infra3`
+/// Formats steps as a list, such as `addLearner infra3, start infra3`.
 fn listed(effects: &[Effect<'_>], live: &Observation) -> String {
     let words = effects.iter().map(|Effect { kind, target, .. }| match target {
         Target::Live(id) => {
@@ -131,7 +140,8 @@ fn listed(effects: &[Effect<'_>], live: &Observation) -> String {
     if effects.is_empty() { "no step".to_owned() } else { words.collect::<Vec<_>>().join(", ") }
 }
 
-/// A plan's topology as the values of a file, which has no `null` and writes the driver differently.
+/// Converts the topology in a format 1 plan to the values of a topology file, which has no `null` and writes the driver
+/// differently.
 fn as_file(topology: &Value) -> Value {
     let driver = if let Some(process) = topology.pointer("/driver/process") {
         json!({ "kind": "process", "process": process })
@@ -144,6 +154,7 @@ fn as_file(topology: &Value) -> Value {
     } else {
         json!({ "kind": topology.get("driver") })
     };
+
     let mut file = topology.as_object().cloned().unwrap_or_default();
     file.insert("apiVersion".to_owned(), "etcdplan/v1".into());
     file.insert("driver".to_owned(), driver);

@@ -35,6 +35,7 @@ impl SavedPlan {
             ("file", (&self.source.file).into()),
             ("seen", (&self.created_at).into()),
         ];
+
         let sections = [
             self.members(),
             self.survivors(),
@@ -43,6 +44,7 @@ impl SavedPlan {
             self.zones(),
             self.endpoints(),
         ];
+
         Report {
             subject: code(&self.cluster.name).into(),
             facts: facts.into(),
@@ -90,6 +92,7 @@ impl SavedPlan {
                 .map(|number| if number == 0 { "unknown".to_owned() } else { number.to_string() });
             Row::new(Sign::Same, [code(name), process, term, index])
         });
+
         let [member, process] = ["member", "process"].map(Column::Text);
         let columns = [member, process, Column::Number("term"), Column::Number("index")];
         section("Surviving data", columns, rows)
@@ -145,6 +148,7 @@ impl SavedPlan {
             notes.extend(recovery.missing.iter().map(|what| format!("May be missing: {what}.")));
             notes.extend(recovery.new_cluster.iter().map(NewCluster::note));
         }
+
         if let Some(step) = self.clients.cut_off_after {
             notes.push(format!("After step {}, no old client endpoint is left.", step.0));
         }
@@ -160,6 +164,7 @@ impl SavedPlan {
         if self.topology.pointer("/policy/onFailedJoin").and_then(Value::as_str) == Some("remove") {
             notes.push("A learner that does not join in time is removed again.".to_owned());
         }
+
         notes.push("This plan has format 1. Its codes are those of the first release.".to_owned());
         notes
     }
@@ -173,6 +178,7 @@ impl Step {
             StepKind::Remove => Sign::Remove,
             _ => Sign::Same,
         };
+
         let order = self
             .depends_on
             .iter()
@@ -197,6 +203,7 @@ impl Step {
             StepKind::EndRelay => format!("end the relay to {member}"),
             verb => format!("{} {member}", <&str>::from(verb)),
         };
+
         let to = self.parameters.to.as_ref().map(|to| format!(" to {}", code(&to.member)));
         let version = self.parameters.version.filter(|_| self.kind == StepKind::Restart);
         let version = version.map(|version| format!(" with etcd {version}"));

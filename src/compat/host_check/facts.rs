@@ -1,4 +1,4 @@
-//! The results of a host check in the form of lines, for [`judge`](super::judge).
+//! Parses the line-based output of a host check, for [`judge`](super::judge).
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,16 @@ use crate::evidence::hosts::{Certificate, FileState, Reach, Readiness};
 /// The results of a read-only check of one host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Facts {
-    /// What keeps etcd from starting there.
+    /// The problems that prevent etcd from starting on the host.
     pub(crate) problems: Vec<Problem>,
-    /// The settings that etcd has there, without secrets.
+    /// etcd's current settings on the host, without secrets.
     pub(crate) settings: BTreeMap<String, String>,
     /// The settings that will be written.
     pub(crate) new_settings: BTreeMap<String, String>,
     pub(crate) readiness: Readiness,
 }
 
-/// What a check on the host has refused.
+/// A check that failed on the host, with its refusal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub check: Check,
@@ -26,9 +26,9 @@ pub(crate) struct Problem {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Check {
-    /// The data directory and the ports, which an earlier step may free.
+    /// Checks that the data directory and the ports are free. An earlier step may free them.
     Room,
-    /// Settings are lacking, and may not be written.
+    /// Checks that missing settings may be written.
     Settings,
     Other,
 }
