@@ -5,29 +5,29 @@ branding:
   color: blue
 inputs:
   command:
-    description: "`plan` (the default), `apply`, `drift` or `manual`"
+    description: "The job to run: `plan` (the default), `apply`, `drift` or `manual`"
   files:
-    description: Topology files and directories, one on each line. That is the order of the rollout, unless `etcdplan-order.txt` has one
+    description: Topology files and directories, one per line. Clusters are applied in this order, unless `etcdplan-order.txt` defines one
   flags:
     description: Flags for both `etcdplan plan` and `etcdplan apply`, such as `--refresh`
   apply-flags:
-    description: Flags for only `etcdplan apply`, such as `--timeout 2h`
+    description: Flags for `etcdplan apply` only, such as `--timeout 2h`
   expect:
-    description: For `manual`, the change ids that an earlier run has printed. Without them, the run only plans
+    description: For `manual`, the ids of the changes to apply, as printed by an earlier run. Without them, the run only plans
   name:
-    description: Gives this job a comment of its own. Use the same name for `plan` and `apply`
+    description: A name that gives this job a separate pull request comment. Use the same name for `plan` and `apply`
   token:
-    description: The token that reads the repository and writes the comment. Use one account for `plan` and `apply`
+    description: The token that reads the repository and writes the comment. Use the same account for `plan` and `apply`
     default: ${{ github.token }}
   archive:
     description: The URL or path of a release archive to install
   sha256:
-    description: The SHA-256 digest of that archive
+    description: The SHA-256 digest of `archive`
   file:
     description: One topology file, instead of `files`. Without `command`, every pull request gets a comment for this file
 outputs:
   exit-code:
-    description: The exit code, with the same meaning as that of etcdplan
+    description: The exit code, with the same meaning as etcdplan's exit codes
     value: ${{ steps.run.outputs.exit-code }}
   changes:
     description: "`true` if any plan has steps, and otherwise `false`"

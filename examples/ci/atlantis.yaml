@@ -2,8 +2,8 @@
 #
 #   atlantis server --repo-config repos.yaml --checkout-strategy merge
 #
-# Without that strategy, an old branch would undo what was merged after it began.
-# repository/atlantis.yaml is the other half: it names the topology files, and their order.
+# Without the merge strategy, an outdated branch would undo changes that were merged after it was created.
+# repository/atlantis.yaml goes into the repository. It lists the topology files and their order.
 repos:
   - id: github.com/OWNER/REPOSITORY
     workflow: etcdplan

@@ -1,7 +1,7 @@
 # .gitlab-ci.yml: shows the plans in the merge request, and applies the same changes after the merge.
-# Set the masked variable ETCDPLAN_CI_TOKEN to a project access token with the role Reporter and the scope `api`.
+# Set the masked variable ETCDPLAN_CI_TOKEN to a project access token with the Reporter role and the `api` scope.
 spec:
-  # The manual run uses inputs, because a project may forbid pipeline variables. They need GitLab 17.11 or later.
+  # The manual run uses inputs, because a project may forbid pipeline variables. Inputs need GitLab 17.11 or later.
   inputs:
     files:
       description: Topology files and directories, one on each line. clusters/etcdplan-order.txt has their order
@@ -43,7 +43,7 @@ apply:
 drift:
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"
-  tags: [etcd-apply] # these may read the hosts; on `etcd-plan`, leave out --refresh
+  tags: [etcd-apply] # these runners can read the hosts; on `etcd-plan`, leave out --refresh
   variables:
     ETCDPLAN_CI_FLAGS: --refresh # also finds settings that were edited on a host; needs the `ssh` driver
   script: exec "$ETCDPLAN_CI" drift

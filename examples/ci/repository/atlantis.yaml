@@ -1,7 +1,7 @@
 # Only for Atlantis. Each project is named after its topology file, and lists the files that it extends.
 version: 3
 abort_on_execution_order_fail: true
-parallel_apply: true # some versions stop at a failure only with this; each group still waits for the one before
+parallel_apply: true # some Atlantis versions need this to stop at a failure; the groups still run in order
 projects:
   - name: dev/eu
     dir: clusters

@@ -1,4 +1,4 @@
-# After a merge: applies the changes that pull requests have shown, and no others.
+# After a merge: applies only the changes that were shown in the comments of merged pull requests.
 name: etcd apply
 on:
   push:
@@ -10,7 +10,7 @@ concurrency: etcd-apply
 jobs:
   apply:
     runs-on: [self-hosted, etcd-apply] # only these runners have sudo on the hosts
-    environment: etcd # holds the root password; allow only the branch main
+    environment: etcd # holds the root password; restrict it to the main branch
     permissions: { contents: read, pull-requests: write }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -7,7 +7,7 @@ on:
 permissions: { contents: read }
 jobs:
   drift:
-    runs-on: [self-hosted, etcd-apply] # these may read the hosts; on `etcd-plan`, leave out --refresh
+    runs-on: [self-hosted, etcd-apply] # these runners can read the hosts; on `etcd-plan`, leave out --refresh
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }

@@ -1,4 +1,4 @@
-# For a restart, a new cluster, or a repair of drift. Run it once to see the plan, and again with the plan's id.
+# Restarts members, creates a cluster, or repairs drift. Run it once to see the plan, and again with the printed id.
 name: etcd manual run
 on:
   workflow_dispatch:
@@ -8,11 +8,11 @@ on:
       expect: { description: "The id that the first run has printed. Leave it empty to see the plan" }
       apply-flags: { description: "Flags for only apply, such as --confirm-destroy NAME" }
 permissions: { contents: read }
-concurrency: etcd-manual # in the group of apply.yml, it would displace a merge that waits
+concurrency: etcd-manual # separate from apply.yml, so that a manual run cannot cancel a queued apply
 jobs:
   manual:
     runs-on: [self-hosted, etcd-apply] # only these runners have sudo on the hosts
-    environment: etcd # holds the root password; allow only the branch main
+    environment: etcd # holds the root password; restrict it to the main branch
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }

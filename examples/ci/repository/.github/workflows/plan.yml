@@ -1,7 +1,7 @@
 # Shows in a pull request what its merge would change in the clusters.
 name: etcd plan
 on: # without `paths`: a push that reverts a file must update the comment too
-  pull_request: { types: [opened, reopened, synchronize, edited] } # `edited` is also a change of the base
+  pull_request: { types: [opened, reopened, synchronize, edited] } # `edited` covers a change of the base branch
   merge_group:
 permissions: {}
 # No `cancel-in-progress`: `edited` starts a second run for the same commit, and a cancelled one can block the merge.
