@@ -1,4 +1,4 @@
-//! Values that all other folders use, and how they are read and written.
+//! Basic types that all other modules use, with their parsing and formatting.
 
 pub mod amount;
 pub(crate) mod awaited;

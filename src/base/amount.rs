@@ -31,7 +31,7 @@ impl TimeSpan {
         Self(Duration::from_secs(60 * N))
     }
 
-    /// A measured time, as people say it: `200ms`, `9s`, `1m 3s`.
+    /// Rounds a measured time for display: to 10 ms below one second, and otherwise to whole seconds.
     pub(crate) fn rounded(time: Duration) -> Self {
         Self(match time.as_secs() {
             0 => Duration::from_millis(((time.subsec_millis() + 5) / 10 * 10).into()),
@@ -40,25 +40,25 @@ impl TimeSpan {
     }
 }
 
-/// The current time as written in documents: UTC, RFC 3339, whole seconds.
+/// Returns the current time in the format of JSON documents: UTC, RFC 3339, whole seconds.
 #[expect(clippy::disallowed_methods, reason = "only what looks and acts asks for the time")]
 pub fn now() -> String {
     humantime::format_rfc3339_seconds(SystemTime::now()).to_string()
 }
 
-/// A time as written in documents, in seconds since 1970.
+/// Parses an RFC 3339 timestamp into seconds since 1970.
 pub(crate) fn seconds(time: &str) -> Option<i64> {
     let since = humantime::parse_rfc3339(time).ok()?.duration_since(SystemTime::UNIX_EPOCH).ok()?;
     since.as_secs().try_into().ok()
 }
 
-/// The inverse of [`seconds`], within the years 1970 to 9999.
+/// Formats seconds since 1970 as RFC 3339, clamped to the years 1970 to 9999. The inverse of [`seconds`].
 pub(crate) fn date(seconds: i64) -> String {
     let since = Duration::from_secs(seconds.clamp(0, 253_402_300_799).unsigned_abs());
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since).to_string()
 }
 
-/// A measured time, rounded for people: `0.4 ms`, `220 ms`, `5.0 s`.
+/// Formats a measured time for display: `0.4 ms`, `220 ms`, `5.0 s`.
 pub(crate) fn latency(time: Duration) -> String {
     let milliseconds = time.as_secs_f64() * 1000.0;
     match milliseconds {
@@ -68,7 +68,7 @@ pub(crate) fn latency(time: Duration) -> String {
     }
 }
 
-/// A number of seconds in its largest useful unit: `90 s`, `14 min`, `30 h`, `12 days`.
+/// Formats a number of seconds in its largest useful unit: `90 s`, `14 min`, `30 h`, `12 days`.
 pub(crate) fn age(seconds: u64) -> String {
     match seconds {
         ..120 => format!("{seconds} s"),
@@ -111,6 +111,7 @@ impl FromStr for Size {
         if let Some(bytes) = text.strip_suffix('B').and_then(|bytes| bytes.parse().ok()) {
             return Ok(Self(bytes));
         }
+
         let error = |_| format!("`{text}` is not a size such as 50MiB");
         text.parse::<bytesize::ByteSize>().map(|size| Self(size.as_u64())).map_err(error)
     }
@@ -139,7 +140,7 @@ impl TryFrom<String> for Size {
 }
 
 impl From<Size> for String {
-    /// Exact, so that a size survives being written and read again.
+    /// Formats the exact number of bytes, so that the size is unchanged when it is read back.
     fn from(size: Size) -> String {
         format!("{}B", size.0)
     }

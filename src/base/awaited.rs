@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 static ALL: Mutex<Vec<Weak<str>>> = Mutex::new(Vec::new());
 
-/// Something is awaited until this is dropped.
+/// A guard that lists a host or program as awaited until the guard is dropped.
 #[derive(Debug)]
 pub(crate) struct Awaited {
     _name: Arc<str>,
@@ -19,6 +19,7 @@ impl Awaited {
         Self { _name: name }
     }
 
+    /// Returns the names of all hosts and programs that are currently awaited.
     pub(crate) fn names() -> BTreeSet<Arc<str>> {
         ALL.lock()
             .unwrap_or_else(PoisonError::into_inner)

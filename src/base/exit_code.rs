@@ -12,7 +12,7 @@ pub enum Exit {
     Error = 1,
     /// There are changes; only with `--detailed-exitcode`.
     Changes = 2,
-    /// Refused by a rule, or not healthy.
+    /// A rule refused the command, or the cluster is unhealthy.
     Refused = 3,
     /// The saved plan is stale, or the change is not the expected one; nothing was changed.
     Stale = 4,
@@ -25,7 +25,7 @@ pub enum Exit {
 }
 
 impl Exit {
-    /// The exit code of a command that stops with these findings before changing anything.
+    /// Returns the exit code of a command that stops with these findings before changing anything.
     pub fn after(findings: &[Finding]) -> Self {
         let codes = [
             (code::USAGE, Self::Usage),
@@ -39,6 +39,7 @@ impl Exit {
         if let Some((_, exit)) = codes.into_iter().find(|(code, _)| has(*code)) {
             return exit;
         }
+
         match findings.iter().map(|finding| finding.severity).max() {
             Some(Severity::Error) => Self::Error,
             Some(Severity::Refusal | Severity::NotYet) => Self::Refused,
@@ -51,7 +52,7 @@ impl Exit {
         self as u8
     }
 
-    /// The combined exit code of several results.
+    /// Returns the most severe of several exit codes. Only `Usage`, `Error`, `Refused` and `Changes` count.
     pub(crate) fn worst(exits: &[Self]) -> Self {
         let order = [Self::Usage, Self::Error, Self::Refused, Self::Changes];
         order.into_iter().find(|exit| exits.contains(exit)).unwrap_or(Self::Done)

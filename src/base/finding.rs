@@ -21,19 +21,19 @@ use crate::base::text::Text;
 /// An error, refusal or warning reported to the user.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
-    /// How bad it is.
+    /// The severity of the finding.
     pub severity: Severity,
     /// The code to pass to `etcdplan explain`: `E0310`.
     pub code: Cow<'static, str>,
-    /// What is wrong, and with what.
+    /// A summary of the problem that names its subject.
     pub message: Text,
-    /// The evidence: numbers, names, a server's own words.
+    /// The evidence, such as numbers, names, or a server's error message.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<Text>,
-    /// Alternative ways to fix it.
+    /// Hints on how to fix the problem.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub help: Vec<Text>,
-    /// The file locations that it refers to.
+    /// The file locations that the finding refers to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub at: Vec<Location>,
 }
@@ -48,7 +48,7 @@ pub enum Severity {
     Warning,
     /// Refused for now, but it may clear by itself, so a run waits.
     NotYet,
-    /// A rule forbids it.
+    /// A rule forbids the operation.
     Refusal,
     /// Something could not be read, reached or done.
     Error,
@@ -59,14 +59,14 @@ pub enum Severity {
 pub struct Location {
     /// The file as the user named it.
     pub file: Arc<str>,
-    /// Counted from 1.
+    /// The line number, counted from 1.
     pub line: usize,
-    /// In characters, counted from 1.
+    /// The column in characters, counted from 1.
     pub column: usize,
     /// The whole text of the file, to show the lines around it.
     #[serde(skip)]
     pub text: Arc<str>,
-    /// Its bytes in the text.
+    /// The byte range of the location in `text`.
     #[serde(skip)]
     pub bytes: Range<usize>,
 }
@@ -78,27 +78,27 @@ pub fn permit(findings: Vec<Finding>) -> Result<Vec<Finding>, Vec<Finding>> {
 }
 
 impl Finding {
-    /// Something that is worth knowing, but blocks nothing.
+    /// Creates a warning, which blocks nothing.
     pub fn warning(code: &'static str, message: impl Into<Text>) -> Self {
         Self::new(Severity::Warning, code, message)
     }
 
-    /// Something that is refused for now, but may clear by itself.
+    /// Creates a temporary refusal, for a condition that may clear by itself.
     pub fn not_yet(code: &'static str, message: impl Into<Text>) -> Self {
         Self::new(Severity::NotYet, code, message)
     }
 
-    /// Something that a rule forbids.
+    /// Creates a refusal, for an operation that a rule forbids.
     pub fn refusal(code: &'static str, message: impl Into<Text>) -> Self {
         Self::new(Severity::Refusal, code, message)
     }
 
-    /// Something that could not be read, reached or done.
+    /// Creates an error, for something that could not be read, reached or done.
     pub fn error(code: &'static str, message: impl Into<Text>) -> Self {
         Self::new(Severity::Error, code, message)
     }
 
-    /// Something that `doctor` wants action for, although it has the code of a warning.
+    /// Creates a `doctor` finding that needs action. It has the severity of an error, but the code of a warning.
     pub(crate) fn problem(code: &'static str, message: impl Into<Text>) -> Self {
         Self::new(Severity::Error, code, message)
     }
@@ -121,7 +121,7 @@ impl Finding {
         self
     }
 
-    /// Adds a way to fix it.
+    /// Adds a hint on how to fix the problem.
     #[must_use]
     pub fn help(mut self, line: impl Into<Text>) -> Self {
         self.help.push(line.into());
@@ -147,12 +147,12 @@ impl Finding {
         self.help.iter().map(Text::hint)
     }
 
-    /// Drops a help, and returns whether the finding had it.
+    /// Removes a stock hint, and returns whether the finding had it.
     pub(crate) fn withdraw(&mut self, remedy: Remedy) -> bool {
         self.help.extract_if(.., |help| Remedy::stored_as(help) == Some(remedy)).count() > 0
     }
 
-    /// Adds other findings as details. Of their help, lines that differ only in the command are added once.
+    /// Adds other findings as details, and copies their hints. Hints that differ only in a command are added once.
     pub(crate) fn with_causes(mut self, causes: impl IntoIterator<Item = Self>) -> Self {
         let (mut told, mut advised) = (BTreeSet::new(), BTreeSet::new());
         let gist = |help: &Text| Markup::from(help).without_commands();
@@ -167,7 +167,7 @@ impl Finding {
 }
 
 impl Location {
-    /// The location of a byte range in a file's text.
+    /// Returns the location of a byte range in a file's text.
     pub fn new(file: &Arc<str>, text: &Arc<str>, bytes: Range<usize>) -> Self {
         let before = text.get(..bytes.start).unwrap_or(text);
         let line = before.rsplit('\n').next().unwrap_or_default();

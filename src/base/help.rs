@@ -1,7 +1,9 @@
-//! A hint as data: when it applies, and the step that it asks for.
+//! Structured hints: when each one applies, and the step that it asks for.
 //!
-//! A finding is released, and stores each hint as a `Text`. That text carries the [`Hint`] that it was rendered from,
-//! so no code reads the English. A hint that nothing checks or rearranges can stay a string.
+//! `Finding` is a released type, and stores each hint as a `Text`.
+//!
+//! That text carries the [`Hint`] that it was rendered from, so no code has to parse English. A hint that is never
+//! checked or rearranged can stay a string.
 
 mod command;
 pub(super) mod hint;

@@ -8,10 +8,10 @@ use sha2::{Digest as _, Sha256};
 /// The `formatVersion` of plans and observations.
 pub const FORMAT_VERSION: &str = "2";
 
-/// The `formatVersion` of documents with content that a release which reads only format 2 must not skip.
+/// The `formatVersion` of documents with newer content that a reader of format 2 must not silently skip.
 pub(crate) const EXTENDED_FORMAT_VERSION: &str = "3";
 
-/// Writes a document. Ours contain only text, numbers and lists, so this cannot fail.
+/// Serializes a document as indented JSON. etcdplan's documents contain only plain data, so this cannot fail.
 pub fn write(document: &impl Serialize) -> String {
     serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
 }
@@ -31,6 +31,7 @@ pub fn read_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     struct Header {
         format_version: String,
     }
+
     let version = read::<Header>(text)?.format_version;
     if version != FORMAT_VERSION {
         return Err(format!("it has format {version}, and this etcdplan reads {FORMAT_VERSION}"));
@@ -38,7 +39,7 @@ pub fn read_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_str(text).map_err(|error| error.to_string())
 }
 
-/// A short digest of a document as it is written.
+/// Returns the first 16 hex digits of the SHA-256 digest of a document's JSON.
 pub(crate) fn digest(document: &impl Serialize) -> String {
     let digest = Sha256::digest(write(document));
     let start = digest.first_chunk().copied().unwrap_or_default();

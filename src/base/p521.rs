@@ -1,4 +1,4 @@
-//! ECDSA on the curve P-521, which Go has and ring lacks.
+//! ECDSA on the P-521 curve, which Go supports but the `ring` crate does not.
 
 use std::sync::LazyLock;
 
@@ -17,7 +17,7 @@ use sha2::{Digest as _, Sha256, Sha384, Sha512};
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
-/// ring's algorithms, and then those of P-521.
+/// The signature algorithms that TLS verifies: those of `ring`, followed by those for P-521.
 ///
 /// The order matters. TLS 1.3 uses the first algorithm of a scheme. In TLS 1.2 a scheme names only the hash,
 /// and a server picks the first scheme that it can use. That must not be SHA-512, which ring lacks for the
@@ -26,6 +26,7 @@ pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::ne
     const SHA256: Algorithm = &EcdsaP521::Sha256;
     const SHA384: Algorithm = &EcdsaP521::Sha384;
     const SHA512: Algorithm = &EcdsaP521::Sha512;
+
     let of_ring = ring::default_provider().signature_verification_algorithms;
     let extended = of_ring.mapping.iter().map(|&(scheme, algorithms)| {
         let more: &[Algorithm] = match scheme {
@@ -35,6 +36,7 @@ pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::ne
         };
         (scheme, &*[algorithms, more].concat().leak())
     });
+
     let own: (_, &[Algorithm]) = (SCHEME, &[SHA512]);
     WebPkiSupportedAlgorithms {
         all: [of_ring.all, &[SHA256, SHA384, SHA512]].concat().leak(),
@@ -44,7 +46,7 @@ pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::ne
 
 const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP521_SHA512;
 
-/// Verifies signatures with this hash. OpenSSL signs certificates with SHA-256 by default, and Go with SHA-512.
+/// A P-521 signature verifier for each hash. OpenSSL signs certificates with SHA-256 by default, and Go with SHA-512.
 #[derive(Debug)]
 enum EcdsaP521 {
     Sha256,
@@ -82,12 +84,12 @@ impl SignatureVerificationAlgorithm for EcdsaP521 {
     }
 }
 
-/// A client's private key.
+/// The P-521 private key of a TLS client.
 #[derive(Clone, Debug)]
 pub(crate) struct PrivateKey(SigningKey);
 
 impl PrivateKey {
-    /// Reads PKCS #8 or SEC 1. `None`: the data is not a key on this curve.
+    /// Reads PKCS #8 or SEC 1. Returns `None` if the data is not a key on this curve.
     pub(crate) fn from_der(der: &[u8]) -> Option<Self> {
         SecretKey::from_der(der).ok().map(|key| Self(key.into()))
     }

@@ -1,9 +1,9 @@
-//! The folder in which etcdplan keeps its own files on this machine.
+//! The directory in which etcdplan keeps its own files on this machine.
 
 use std::env;
 use std::path::PathBuf;
 
-/// `$XDG_STATE_HOME/etcdplan`, by default `~/.local/state/etcdplan`. `ETCDPLAN_STATE_DIR` overrides it.
+/// Returns the state directory: `$ETCDPLAN_STATE_DIR`, else `$XDG_STATE_HOME/etcdplan`, else `~/.local/state/etcdplan`.
 pub(crate) fn state_folder() -> Option<PathBuf> {
     let path = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     if let Some(folder) = path("ETCDPLAN_STATE_DIR") {

@@ -15,13 +15,13 @@ use sha2::{Digest as _, Sha256};
 
 use crate::base::help::hint::Hint;
 
-/// Text that can be shown anywhere.
+/// Text that is safe to display: control characters are escaped, and passwords in URLs are redacted.
 #[derive(Clone, Default, Eq, Deserialize, JsonSchema)]
 #[serde(from = "String")]
 #[schemars(with = "String")]
 pub struct Text(Box<str>, Option<Arc<Hint>>);
 
-// A text equals its stored form, which lacks the hint that it was rendered from.
+// Only the strings are compared, because a text that is read back from JSON has lost its hint.
 impl PartialEq for Text {
     fn eq(&self, other: &Self) -> bool {
         self.0 == other.0
@@ -58,13 +58,13 @@ impl Serialize for Text {
     }
 }
 
-/// Takes each line that a script or a program prints.
+/// A callback that receives each line that a script or a program prints.
 pub(crate) type Say<'a> = dyn FnMut(Text) + Send + 'a;
 
 /// The style of a span of text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
-    /// Words.
+    /// Ordinary prose.
     Plain,
     /// A name, an address, or a command.
     Code,
@@ -77,6 +77,7 @@ impl<T: Display> From<T> for Text {
         if !words.contains('@') {
             return Self(words.into(), None);
         }
+
         let parts = words.split_inclusive(|c: char| c.is_whitespace() || c == '`');
         Self(parts.map(without_userinfo).collect(), None)
     }
@@ -94,6 +95,7 @@ pub(crate) fn escaped(words: String) -> String {
     if !words.chars().any(acts) {
         return words;
     }
+
     let mut shown = String::new();
     for character in words.chars() {
         match character {
@@ -125,27 +127,27 @@ impl Text {
         runs.map(|(text, style)| run(style, text)).collect()
     }
 
-    /// The text without colours or markup, for terminals and JSON.
+    /// Returns the text without colours or markup, for terminals and JSON.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The hint that this text was rendered from. Any other text is a manual step.
+    /// Returns the hint that this text was rendered from, or else a manual hint with this text.
     pub(crate) fn hint(&self) -> Hint {
         self.1.as_deref().cloned().unwrap_or_else(|| Hint::new(self.as_str()))
     }
 
-    /// For comparing texts by the names in them, whatever their wording.
+    /// Splits the text into words, so that texts can be compared by the names in them.
     pub(crate) fn words(&self) -> impl Iterator<Item = &str> {
         self.0.split([' ', '`', ',', ':', ';']).filter(|word| !word.is_empty())
     }
 
-    /// The spans in backticks.
+    /// Returns the spans in backticks.
     pub(crate) fn code_spans(&self) -> impl Iterator<Item = &str> {
         self.0.split('`').skip(1).step_by(2)
     }
 
-    /// The same text about a different host or member.
+    /// Replaces the code span `old` with `new`, to reuse the text for a different host or member.
     pub(crate) fn renamed(&self, old: &str, new: &str) -> Self {
         self.0.replace(&format!("`{old}`"), &format!("`{new}`")).into()
     }
@@ -162,7 +164,7 @@ pub fn without_userinfo(url: &str) -> Cow<'_, str> {
     }
 }
 
-/// The text, cut after about `bytes` if it is longer.
+/// Truncates a text after about `bytes` bytes, and adds an ellipsis if it was longer.
 pub(crate) fn shortened(text: &str, bytes: usize) -> String {
     match (bytes..text.len()).find_map(|end| text.get(..end)) {
         Some(start) => format!("{start}…"),
@@ -170,7 +172,7 @@ pub(crate) fn shortened(text: &str, bytes: usize) -> String {
     }
 }
 
-/// The digest of some bytes, as `sha256sum` prints it.
+/// Returns the digest of some bytes, as `sha256sum` prints it.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
     let digits: Vec<_> = Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect();
     digits.concat()

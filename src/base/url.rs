@@ -27,7 +27,7 @@ const USER: &str = "the user belongs in `--user` or `connect.user`";
 #[serde(from = "String", into = "String")]
 #[schemars(with = "String")]
 pub struct Url {
-    /// Without userinfo, which would leak a password into plans and messages.
+    /// The URL as it was written, with userinfo redacted so that no password leaks into plans and messages.
     written: Arc<str>,
     /// The canonical form, used for comparison.
     place: Arc<str>,
@@ -37,14 +37,14 @@ pub struct Url {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
 #[strum(serialize_all = "lowercase")]
 pub enum Scheme {
-    /// Plain.
+    /// HTTP without TLS.
     Http,
-    /// TLS.
+    /// HTTP over TLS.
     Https,
 }
 
 impl Url {
-    /// Checks a URL that will be given to etcd, or says what is wrong with it.
+    /// Parses and validates a URL that will be given to etcd. The error says what is wrong with it.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         if text.is_empty() {
             return Err("it is empty");
@@ -52,6 +52,7 @@ impl Url {
         if text.chars().any(|c| c.is_whitespace() || c.is_control()) {
             return Err("it has a space or a control character");
         }
+
         let (_, authority) = split_scheme(text).ok_or_else(|| scheme_error(text))?;
         if authority.contains('@') {
             return Err(USER);
@@ -59,6 +60,7 @@ impl Url {
         if authority.contains(['/', '?', '#']) {
             return Err("only scheme, host and port are allowed");
         }
+
         let (host, port) = split_port(authority).ok_or("missing port")?;
         if host.is_empty() || host == "[]" {
             return Err("missing host");
@@ -76,6 +78,7 @@ impl Url {
         } else if !is_name(host) {
             return Err("invalid host name");
         }
+
         match port.parse::<u16>() {
             Ok(1..) if port.bytes().all(|b| b.is_ascii_digit()) => Ok(Self::observed(text)),
             _ if port.is_empty() => Err("missing port"),
@@ -83,12 +86,13 @@ impl Url {
         }
     }
 
-    /// Takes a URL as a live member advertises it, well formed or not.
+    /// Creates a URL without validating it, because a live member may advertise a malformed one.
     pub fn observed(text: &str) -> Self {
         // This must be idempotent, or a document would differ after it is written and read back.
         let text = text.strip_suffix('/').filter(|rest| !rest.ends_with('/')).unwrap_or(text);
         let written: Arc<str> = without_userinfo(text).into();
         let url = Self { place: Arc::clone(&written), written };
+
         let authority = (url.scheme(), url.canonical_host(), url.port());
         let (Some(scheme), host, Some(port)) = authority else { return url };
         let host = if host.contains(':') { format!("[{host}]") } else { host };
@@ -101,7 +105,7 @@ impl Url {
         &self.written
     }
 
-    /// The scheme, if it is one that members use.
+    /// Returns the scheme, if it is `http` or `https`.
     pub fn scheme(&self) -> Option<Scheme> {
         split_scheme(self.as_str()).map(|(scheme, _)| scheme)
     }
@@ -110,14 +114,14 @@ impl Url {
         self.scheme() == Some(Scheme::Https)
     }
 
-    /// The host without the brackets of an IPv6 address; empty if there is none.
+    /// Returns the host without the brackets of an IPv6 address; empty if there is none.
     pub fn host(&self) -> &str {
         let authority = self.authority();
         let host = split_port(authority).map_or(authority, |(host, _)| host);
         host.trim_start_matches('[').trim_end_matches(']')
     }
 
-    /// The host in canonical form, for comparison.
+    /// Returns the host in canonical form, for comparison.
     pub fn canonical_host(&self) -> String {
         canonical_host(self.host())
     }
@@ -146,12 +150,12 @@ impl Url {
         is_localhost(&self.canonical_host())
     }
 
-    /// Whether its host is a name that etcd cannot listen on, which is any name but `localhost`.
+    /// Whether the host is a name that etcd cannot listen on, which is any name but `localhost`.
     pub(crate) fn has_host_name(&self) -> bool {
         !self.is_socket() && self.host() != "localhost" && self.host().parse::<IpAddr>().is_err()
     }
 
-    /// The same URL on another host.
+    /// Returns the same URL on another host.
     #[must_use]
     pub fn on_host(&self, host: &str) -> Self {
         let scheme = self.scheme().unwrap_or(Scheme::Http);
@@ -160,7 +164,7 @@ impl Url {
         Self::observed(&format!("{scheme}://{host}{}", port.unwrap_or_default()))
     }
 
-    /// The same URL with another scheme.
+    /// Returns the same URL with another scheme.
     #[must_use]
     pub fn with_scheme(&self, scheme: Scheme) -> Self {
         Self::observed(&format!("{scheme}://{}", self.authority()))
@@ -171,7 +175,7 @@ impl Url {
         split_port(self.authority())?.1.parse().ok()
     }
 
-    /// `host:port`, as a socket address is written.
+    /// Returns the `host:port` part.
     pub fn authority(&self) -> &str {
         let authority = split_scheme(self.as_str()).map_or("", |(_, authority)| authority);
         let authority = authority.rsplit_once('@').map_or(authority, |(_, authority)| authority);
@@ -179,7 +183,7 @@ impl Url {
     }
 }
 
-/// A host in canonical form, for comparison.
+/// Returns a host in canonical form, for comparison.
 pub fn canonical_host(host: &str) -> String {
     let (address, zone) = host.split_at(host.find('%').unwrap_or(host.len()));
     match address.parse::<IpAddr>() {
@@ -293,12 +297,12 @@ impl Deref for Urls {
 }
 
 impl Urls {
-    /// Takes the URLs that a live member advertises.
+    /// Creates a list from the URLs that a live member advertises, without validating them.
     pub fn observed<S: AsRef<str>>(texts: &[S]) -> Self {
         texts.iter().map(|text| Url::observed(text.as_ref())).collect()
     }
 
-    /// The problems in user-supplied URLs, by index. If any URL has userinfo, none is quoted: a comma in the
+    /// Returns the problems in user-supplied URLs, by index. If any URL has userinfo, none is quoted: a comma in the
     /// password may have split it across two URLs.
     pub fn problems(&self) -> impl Iterator<Item = (usize, String)> {
         let has_user = self.iter().any(|url| url.as_str().contains('@'));
@@ -309,7 +313,7 @@ impl Urls {
         })
     }
 
-    /// The host of the first URL; empty if there is none.
+    /// Returns the host of the first URL; empty if there is none.
     pub fn first_host(&self) -> &str {
         self.first().map_or("", Url::host)
     }
@@ -336,25 +340,27 @@ impl Urls {
         self.iter().all(is_near) && others.iter().any(is_far)
     }
 
-    /// Client URLs that several members share, which belong to a service in front of them. If a member has no
-    /// URL of its own, that is treated as a copy-and-paste mistake, and its URLs are excluded.
+    /// Returns the client URLs that several members share, which belong to a service in front of them.
+    ///
+    /// If a member has no URL of its own, that is treated as a copy-and-paste mistake, and its URLs are excluded.
     pub fn services<'a>(members: impl Iterator<Item = &'a Self> + Clone) -> BTreeSet<Url> {
         let mut seen = BTreeSet::new();
         let all = members.clone().flat_map(|urls| urls.iter().collect::<BTreeSet<_>>());
         let mut shared: BTreeSet<Url> = all.filter(|url| !seen.insert(*url)).cloned().collect();
+
         let has_none = |urls: &&Self| urls.iter().all(|url| shared.contains(url));
         let copied: BTreeSet<_> = members.filter(has_none).flatten().collect();
         shared.retain(|url| !copied.contains(url));
         shared
     }
 
-    /// The URLs that are not in `others`.
+    /// Returns the URLs that are not in `others`.
     #[must_use]
     pub fn without(&self, others: &BTreeSet<Url>) -> Self {
         self.iter().filter(|url| !others.contains(url)).cloned().collect()
     }
 
-    /// The URLs as strings for etcd's API, or why they are invalid as peer URLs.
+    /// Returns the URLs as strings for etcd's API, or why they are invalid as peer URLs.
     ///
     /// ```
     /// # use etcdplan::url::Urls;
@@ -367,6 +373,7 @@ impl Urls {
         if self.is_empty() {
             return Err("there is no peer URL".to_owned());
         }
+
         let problem = self.iter().find_map(|url| {
             let error = Url::parse(url.as_str()).err()?;
             Some(format!("invalid peer URL `{url}`: {error}"))

@@ -15,21 +15,21 @@ use crate::base::text::written_as_text;
 #[serde(try_from = "String", into = "String")]
 #[schemars(with = "String")]
 pub struct Version {
-    /// The first number.
+    /// The major version.
     pub major: u16,
-    /// The second number: etcd upgrades go one minor at a time.
+    /// The minor version. etcd is upgraded one minor version at a time.
     pub minor: u16,
-    /// The third number.
+    /// The patch version.
     pub patch: u16,
 }
 
 impl Version {
-    /// A version from its three numbers.
+    /// Creates a version from its three numbers.
     pub const fn new(major: u16, minor: u16, patch: u16) -> Self {
         Self { major, minor, patch }
     }
 
-    /// The minor version, in the form in which etcd reports a cluster version: 3.5.0.
+    /// Returns the minor version, in the form in which etcd reports a cluster version: 3.5.0.
     pub(crate) const fn without_patch(self) -> Self {
         Self::new(self.major, self.minor, 0)
     }
@@ -49,7 +49,7 @@ impl Version {
 impl FromStr for Version {
     type Err = String;
 
-    /// Reads `3.5.30`; what follows a `-` or `+` (a pre-release, a build) is left out.
+    /// Parses a version such as `3.5.30`, ignoring a pre-release or build suffix after `-` or `+`.
     fn from_str(text: &str) -> Result<Self, String> {
         let error = || format!("`{text}` is not a version such as 3.5.30");
         let release = text.split(['-', '+']).next().unwrap_or(text);

@@ -2,7 +2,7 @@
 
 /// The arguments are wrong.
 pub(crate) const USAGE: &str = "E0001";
-/// A question needs an answer, but there is nobody to ask.
+/// A prompt needs an answer, but the command is not interactive.
 pub(crate) const CANNOT_ASK: &str = "E0005";
 /// The operator did not confirm.
 pub(crate) const CANCELLED: &str = "E0007";
@@ -29,19 +29,19 @@ pub(crate) const CERTIFICATE_REJECTED: &str = "E0417";
 pub(crate) const STALE_PLAN: &str = "E0422";
 /// An action was sent, and its full effect is not seen yet.
 pub(crate) const NO_EFFECT_YET: &str = "E0428";
-/// Ctrl-C or SIGTERM.
+/// The command was interrupted by Ctrl-C or SIGTERM.
 pub(crate) const INTERRUPTED: &str = "E0430";
 /// The step of `--until` is done.
 pub(crate) const STOPPED_AS_ASKED: &str = "E0431";
 /// The run is no longer sure that it holds the lock.
 pub(crate) const LOST_LOCK: &str = "E0432";
-/// A member has lost the process in which it served.
+/// The process of a member that was serving has exited.
 pub(crate) const CRASHED: &str = "E0456";
 /// A member with the change does not accept writes.
 pub(crate) const REJECTS_WRITES: &str = "E0457";
 /// A member with the change has not stayed healthy for `policy.minHealthyTime`.
 pub(crate) const UNSTABLE: &str = "E0458";
-/// A hook has failed, or cannot be run.
+/// A hook failed, or cannot be run.
 pub(crate) const HOOK_FAILED: &str = "E0438";
 /// The plan is not the change that `--expect` names.
 pub(crate) const OTHER_CHANGE: &str = "E0447";
@@ -57,26 +57,26 @@ pub(crate) const NOT_DESTROYED: &str = "E0547";
 pub(crate) const NO_TUNNEL: &str = "E0570";
 /// No host gives a client certificate that works.
 pub(crate) const NO_CERTIFICATE: &str = "E0571";
-/// `/metrics` shows another quota than the file has.
+/// `/metrics` shows a different quota than the topology file.
 pub(crate) const OTHER_QUOTA: &str = "W0344";
-/// A start lowers the protection of a member.
+/// Starting a member would weaken its TLS settings.
 pub(crate) const LESS_TLS: &str = "W0347";
-/// A plan sets data aside that may have writes of its own.
+/// A plan renames data that may contain writes that the cluster lacks.
 pub(crate) const OWN_WRITES: &str = "W0348";
 /// A plan only starts members that are down, and leaves the others with their old settings.
 pub(crate) const ONLY_REPAIRS: &str = "W0477";
 /// An unfinished apply has left work that this plan does not do.
 pub(crate) const WORK_LEFT: &str = "W0423";
-/// The hook `afterStart` has yet to run for a member.
+/// The `afterStart` hook has yet to run for a member.
 pub(crate) const OUT_OF_SERVICE: &str = "W0424";
-/// The hook `install` may have left an etcd that has not run yet.
+/// The `install` hook may have installed an etcd binary that has not run yet.
 pub(crate) const UNTRIED_INSTALL: &str = "W0425";
-/// A roll-back discards the writes after its backup.
+/// A rollback discards the writes made after its backup.
 pub(crate) const ROLLED_BACK: &str = "W0480";
-/// So does a recovery from a backup.
+/// A recovery from a backup discards the writes made after that backup.
 pub(crate) const RESTORED: &str = "W0482";
 pub(crate) const BACK_TO_BACKUP: [&str; 2] = [ROLLED_BACK, RESTORED];
-/// A plan starts the data of a half-done restore.
+/// A plan starts a member on the data of an unfinished restore.
 pub(crate) const STARTS_RESTORED_DATA: &str = "W0498";
 /// The next start of a member would force a new cluster.
 pub(crate) const FORCED_AT_NEXT_START: &str = "W0513";
@@ -84,7 +84,7 @@ pub(crate) const FORCED_AT_NEXT_START: &str = "W0513";
 pub(crate) const PENDING_SETTINGS: &str = "W0516";
 /// A member would not come back after a restart or a boot.
 pub(crate) const NEXT_START_FAILS: &str = "W0520";
-/// A member has other settings than the file.
+/// A member's settings differ from the topology file.
 pub(crate) const OTHER_SETTINGS: &str = "W0515";
 /// A host differs from the file, or will not start its member as it runs now.
 pub(crate) const HOST_DRIFT: [&str; 6] = [
@@ -97,13 +97,13 @@ pub(crate) const HOST_DRIFT: [&str; 6] = [
 ];
 /// The next run of kubespray may undo the plan.
 pub(crate) const UNDONE_BY_KUBESPRAY: &str = "W0582";
-/// The data of an unconfigured etcd is where a member must go.
+/// A member's data directory holds the data of an etcd that ran unconfigured.
 pub(crate) const UNCONFIGURED_DATA: &str = "E0548";
 /// An etcd that first ran unconfigured ignores the members in its settings.
 pub(crate) const NEVER_CLUSTERED: &str = "W0735";
 /// The installed etcd is not `cluster.version`.
 pub(crate) const OTHER_BINARY: &str = "W0529";
-/// A certificate is not for the client URL.
+/// A certificate is not valid for the client URL.
 pub(crate) const CLIENT_NAME: &str = "W0519";
 /// An alarm keeps etcd from writing one of etcdplan's keys.
 pub(crate) const ALARM_BLOCKS_WRITE: &str = "W0441";
@@ -115,7 +115,7 @@ pub(crate) const NO_ETCD_FOR_DRILL: &str = "E0702";
 pub(crate) const OWN_HOST: &str = "E0562";
 /// A reboot cannot be recorded.
 pub(crate) const REBOOT_UNRECORDED: &str = "E0564";
-/// A member or its host holds up the reboots.
+/// A member or its host is not ready, which blocks further reboots.
 pub(crate) const NOT_BACK: &str = "E0565";
 /// During some steps, one more failure stops the cluster.
 pub(crate) const NO_SPARE_VOTER: &str = "W0301";
@@ -126,7 +126,7 @@ pub(crate) const UNFINISHED_APPLY: &str = "W0420";
 pub(crate) const API_SERVER_STOPPED: &str = "W0571";
 /// The cluster has a different id than the file.
 pub(crate) const OTHER_CLUSTER_ID: &str = "E0201";
-/// What a half-done restore, or the outage of a plan, looks like to the other checks.
+/// The findings that other checks report as a side effect of an unfinished restore, or of a planned outage.
 pub(crate) const SYMPTOMS_OF_AN_APPLY: [&str; 7] = [
     QUORUM_LOST,
     QUORUM_UNSEEN,
@@ -203,7 +203,7 @@ pub(crate) const RECOVERY_REFUSALS: [&str; 9] = [
 /// The recording lacks evidence that the command would gather from a live cluster.
 pub(crate) const LACKS_EVIDENCE: [&str; 2] = [UNKNOWN_REVISION, UNRECORDED_HOST];
 
-/// Whether a code is a warning's. Its first letter says so, by the format of all codes.
+/// Whether a code belongs to a warning, which is the case if it begins with `W`.
 pub(crate) const fn is_warning(code: &str) -> bool {
     matches!(code.as_bytes(), [b'W', ..])
 }

@@ -9,6 +9,7 @@ pub(crate) struct Command {
     pub flags: Vec<Flag>,
 }
 
+/// An etcdplan subcommand that a hint can suggest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum Verb {
@@ -19,6 +20,7 @@ pub(crate) enum Verb {
     Backup,
 }
 
+/// An etcdplan flag that a hint can suggest.
 #[derive(Clone, Debug, PartialEq, Eq, strum::Display)]
 pub(crate) enum Flag {
     #[strum(to_string = "--restart {0}")]
@@ -47,7 +49,7 @@ pub(crate) enum Flag {
     Lost(Members),
     #[strum(to_string = "--in-place")]
     InPlace,
-    /// The path, quoted for a shell.
+    /// The path of the backup, quoted for a shell.
     #[strum(to_string = "--backup {0}")]
     Backup(String),
     #[strum(to_string = "--foreign-backup")]
@@ -56,22 +58,25 @@ pub(crate) enum Flag {
     Hosts,
 }
 
+/// The members that a suggested flag names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Members {
     All,
     Named(Vec<String>),
-    /// The operator chooses them.
+    /// A placeholder such as `NAME`, which the operator replaces with member names.
     Placeholder(&'static str),
 }
 
 impl Command {
-    /// Adds a flag, and drops what conflicts with it.
+    /// Adds a flag, and drops the flags that conflict with it. A flag of a different subcommand replaces
+    /// the whole command.
     pub(crate) fn with(mut self, flag: Flag) -> Self {
         if let Some((own, needed)) = self.planner().zip(flag.planner())
             && own != needed
         {
             return needed.with([flag]);
         }
+
         // A member is restarted or replaced, and `all` names every member.
         self.flags.retain(|old| match (old, &flag) {
             (Flag::Restart(_), Flag::Restart(Members::All)) => false,
@@ -85,16 +90,18 @@ impl Command {
         self
     }
 
-    /// `plan` or `recover`, if only one of them can plan this command.
+    /// Returns the subcommand that previews this command: its own, with `plan` for `apply`, or else the one that its
+    /// flags require.
     pub(crate) fn planner(&self) -> Option<Verb> {
         self.verb.map(Verb::read_only).or_else(|| self.flags.iter().find_map(Flag::planner))
     }
 
-    /// The command without the file, as in `apply --replace m3`.
+    /// Returns the command without the file, as in `apply --replace m3`.
     pub(crate) fn title(&self) -> String {
         self.after(self.verb.map(|verb| verb.to_string()))
     }
 
+    /// Formats the flags, preceded by `start` if it is given.
     fn after(&self, start: Option<String>) -> String {
         start
             .into_iter()
@@ -133,6 +140,7 @@ impl Flag {
         Command::from(self).with(other)
     }
 
+    /// Returns `plan` or `recover` if the flag is specific to that subcommand.
     const fn planner(&self) -> Option<Verb> {
         use Flag::{Bootstrap, Defragment, Downgrade, FreeSpace, Refresh, Replace, Restart, Trust};
         match self {
@@ -177,7 +185,8 @@ impl From<Flag> for Command {
     }
 }
 
-/// The output formats fill in `FILE`, so that no plan id depends on how a command was typed.
+/// Prints the placeholder `FILE`, which the output formats fill in, so that no plan id depends on how a
+/// command was typed.
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.after(self.verb.map(|verb| format!("etcdplan {verb} -f FILE"))))

@@ -1,12 +1,12 @@
-//! One step of a remedy, and its English.
+//! A hint, which is one step of a remedy, and how it is rendered as English.
 
 use super::command::{Command, Verb};
 
-/// It reads `ORDER TITLE: CONDITIONS, WORDS: STEP`.
+/// One step of a remedy. It is rendered as `ORDER TITLE: CONDITIONS, WORDS: STEP`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Hint {
     pub order: Order,
-    /// What the remedy that begins with this step achieves.
+    /// The goal of the remedy that begins with this step.
     pub title: Option<String>,
     pub conditions: Vec<String>,
     pub words: Option<String>,
@@ -14,13 +14,13 @@ pub(crate) struct Hint {
     pub check: Check,
 }
 
-/// Whether the planner has seen the command of a hint.
+/// Whether the planner has checked the command that a hint suggests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Check {
     #[default]
     Pending,
     Planned,
-    /// The evidence for its plan is not at hand.
+    /// The command could not be checked, because the evidence to plan it is missing.
     Unchecked,
 }
 
@@ -33,9 +33,10 @@ pub(crate) enum Order {
     Alternative,
 }
 
+/// The action that a hint asks for.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Only a person can act on the words.
+    /// Follow the hint's text manually.
     #[default]
     Manual,
     Run(Command),
@@ -43,7 +44,7 @@ pub(crate) enum Step {
     ChangeFlags,
     /// Edit the topology file.
     Edit,
-    /// Without a `host`, the finding names it.
+    /// Do something on a host. If `host` is `None`, the finding names the host.
     OnHost {
         host: Option<String>,
         command: Option<String>,
@@ -55,6 +56,7 @@ pub(crate) enum Step {
     },
 }
 
+/// The information that a hint tells the operator to look up on a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Subject {
     Log { pattern: &'static str },
@@ -66,12 +68,12 @@ impl Hint {
         Self::default().say(words)
     }
 
-    /// A hint for one case or purpose: "if its data is lost".
+    /// Creates a hint with a condition or a purpose, such as "if its data is lost".
     pub(crate) fn when(condition: impl Into<String>) -> Self {
         Self { conditions: vec![condition.into()], ..Self::default() }
     }
 
-    /// The first step of a second remedy.
+    /// Creates the first step of an alternative remedy.
     pub(crate) fn alternative(title: impl Into<String>) -> Self {
         Self { order: Order::Alternative, title: Some(title.into()), ..Self::default() }
     }
@@ -104,7 +106,7 @@ impl Hint {
         Self { step: Step::Inspect { subject, manifest: None }, ..self }
     }
 
-    /// Names the host, if the step is on one.
+    /// Sets the host of an `OnHost` step. Other steps are unchanged.
     pub(crate) fn at(mut self, name: impl Into<String>) -> Self {
         if let Step::OnHost { host, .. } = &mut self.step {
             *host = Some(name.into());
@@ -120,7 +122,8 @@ impl Hint {
         Self { check: Check::Planned, ..self }
     }
 
-    /// A whole command that was not planned says so, and takes the form that changes nothing.
+    /// Marks the hint's command as unchecked, and turns `apply` into `plan` so that it changes nothing. Bare flags,
+    /// `doctor` and `backup` are left alone.
     pub(crate) fn unchecked(mut self) -> Self {
         if let Step::Run(Command { verb: Some(verb), .. }) = &mut self.step
             && !matches!(verb, Verb::Doctor | Verb::Backup)
@@ -159,6 +162,7 @@ impl Hint {
             Order::Next => "then ",
             Order::Alternative => "or, ",
         };
+
         let clauses =
             self.conditions.iter().chain(&self.words).cloned().collect::<Vec<_>>().join(", ");
         let sentence = match &self.step {
@@ -177,6 +181,7 @@ impl Hint {
                 format!("{clauses}: {}", subject.commands(manifest.as_deref()))
             }
         };
+
         let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
         format!("{order}{title}{}", sentence.trim_start())
     }

@@ -7,9 +7,11 @@ use std::fmt;
 
 use crate::base::text::Text;
 
+/// A stored hint, split into prose and code spans.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Markup(pub Vec<Part>);
 
+/// One span of a stored hint.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Part {
     Prose(String),
@@ -17,7 +19,7 @@ pub(crate) enum Part {
         program: Program,
         arguments: Vec<String>,
     },
-    /// Flags for the same command, or for etcd. `name` is the first one without its dashes, and `rest` all that follows.
+    /// Flags of etcdplan or etcd. `name` is the first flag without its dashes, and `rest` is the remaining text.
     Flag {
         name: String,
         rest: String,
@@ -38,7 +40,7 @@ pub(crate) enum Program {
 }
 
 impl Markup {
-    /// What remains equal if the same advice is given for several hosts.
+    /// Removes the commands, so that the same hint for different hosts compares equal.
     pub(crate) fn without_commands(mut self) -> Self {
         self.0.retain(|part| !matches!(part, Part::Command { .. }));
         self
@@ -60,6 +62,7 @@ impl From<&Text> for Markup {
 }
 
 impl Part {
+    /// Classifies the text between two backticks.
     fn from_code(code: &str) -> Self {
         if let Some((program, arguments)) = code.split_once(' ')
             && let Ok(program) = program.parse()
@@ -69,6 +72,7 @@ impl Part {
                 arguments: arguments.split(' ').map(str::to_owned).collect(),
             };
         }
+
         // Three dashes begin a line of PEM or YAML.
         if let Some(flags) = code.strip_prefix("--")
             && !flags.starts_with('-')
@@ -76,6 +80,7 @@ impl Part {
             let (name, rest) = flags.split_at(flags.find([' ', '=']).unwrap_or(flags.len()));
             return Self::Flag { name: name.to_owned(), rest: rest.to_owned() };
         }
+
         match code.split_once('.') {
             None if code == "members" => Self::Field(code.to_owned()),
             Some(("cluster" | "connect" | "driver" | "hooks" | "host" | "policy", _)) => {

@@ -7,20 +7,21 @@ use strum::{EnumIter, IntoEnumIterator as _};
 use super::{Flag, Hint, Verb};
 use crate::base::text::Text;
 
-/// The help for a panic, and for a fault whose cause etcdplan has not found.
+/// The hint for a panic, and for a failure whose cause etcdplan has not found.
 pub(crate) const HOW_TO_REPORT: &str = "to report this, run the same command with `ETCDPLAN_LOG=debug`, and send all \
     of its output to the maintainers of etcdplan";
 
-/// The plan of a move needs each of its hosts.
+/// The hint for continuing an interrupted move, which needs both of its hosts.
 pub(crate) const CONTINUE_THE_MOVE: &str = "if a move was interrupted, and no host is lost: run that command again, with its file or its saved plan";
 
-/// The way around the outage of one or two voters.
+/// The hint for avoiding an outage in a cluster with one or two voters.
 pub(crate) const GROW_FIRST: &str = "grow to three voters first";
 
 pub(crate) const NEW_HOST: &str =
     "if its host is gone, replace its entry in the file with one for a new host";
 
-/// The hints that are dropped, or reworded for a different reader. Saved plans hold their text, so it must not change.
+/// The stock hints that other code recognizes, in order to drop or reword them. Saved plans hold their text, so the
+/// text must not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumIter)]
 pub(crate) enum Remedy {
     FreeSpace,
@@ -35,6 +36,7 @@ pub(crate) enum Remedy {
 }
 
 impl Remedy {
+    /// Returns the stock hint whose text is `help`, if there is one.
     pub(crate) fn stored_as(help: &Text) -> Option<Self> {
         Self::iter().find(|remedy| Text::from(*remedy) == *help)
     }
@@ -68,7 +70,8 @@ impl Hint {
         Self::when("if a recovery has replaced the cluster").say(edit).edits_file()
     }
 
-    /// The way past a cluster that rejects writes. `how` is the flag, or the whole command with that flag.
+    /// Suggests applying without the lock, for a cluster that rejects writes. `how` is the flag, or the whole command
+    /// with that flag.
     pub(crate) fn skip_lock(how: &str) -> Self {
         Self::when("if this plan fixes the cause and no other apply is running")
             .say(format!("apply it without the lock: `{how}`"))
@@ -79,7 +82,7 @@ impl Hint {
         Self::when(purpose).run(Verb::Doctor.with([Flag::Hosts]))
     }
 
-    /// An edit of `host.env`, and the restart that applies it.
+    /// Suggests an edit of `host.env`, and the restart that applies it.
     pub(crate) fn new_settings(edit: impl Into<String>) -> Self {
         Self::new(edit).run(Verb::Apply.with([Flag::RESTART_ALL]))
     }
