@@ -1,5 +1,4 @@
-//! etcd's settings on a host: which values etcd gets, where they are stored, and how one of them is changed
-//! there.
+//! Reads and edits etcd's settings on a host: which values etcd gets, and in which files they are stored.
 //!
 //! Everything here is a pure function of [`Files`], which the probe has fetched. [`Service`] reads a systemd
 //! unit, [`Pod`] the manifest of a static pod, and [`ComposeProject`] the files of Docker Compose. An edit
@@ -51,7 +50,7 @@ pub(crate) use systemd::hardening::{Credential, Sandbox};
 pub(crate) use systemd::manager::Manager;
 pub(crate) use systemd::service::Service;
 
-/// The maximum number of changes for one write. Each change removes at most one definition of the setting.
+/// The maximum number of edits to write one setting. Each edit removes at most one definition of the setting.
 const MAX_STEPS: usize = 16;
 
 /// Settings without their origin. An empty value means that the setting is unset, as it does for etcd.
@@ -70,13 +69,13 @@ pub(crate) struct Stored {
     pub for_variables: Place,
 }
 
-/// A setting as it is stored.
+/// A setting's value, with the file that stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Setting {
     /// The value, as the process gets it.
     pub value: String,
-    /// The file that defines it.
+    /// The file that defines the setting.
     pub file: String,
     /// Where a new value is written. If a package owns the defining file, this is a different file.
     pub place: Place,
@@ -86,7 +85,7 @@ pub(crate) struct Setting {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Write {
     pub key: Key,
-    /// `None` removes the setting.
+    /// The new value. `None` removes the setting.
     pub value: Option<String>,
     pub place: Place,
 }
@@ -94,7 +93,7 @@ pub(crate) struct Write {
 /// Why settings cannot be read or written. It never quotes a value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct NotUnderstood {
-    /// The file.
+    /// The file that has the problem.
     pub file: String,
     /// The reason: "`/opt/run-etcd` is a wrapper script".
     pub why: String,
@@ -113,7 +112,7 @@ impl Stored {
         set.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
     }
 
-    /// Where a setting is written. A new setting gets the syntax `like`, if this host allows it.
+    /// Returns where a setting is written. A new setting gets the syntax `like`, if this host allows it.
     pub(crate) fn place_of(&self, key: &Key, like: Option<&Syntax>) -> &Place {
         if let Some(setting) = self.settings.get(key) {
             return &setting.place;
@@ -122,7 +121,7 @@ impl Stored {
         key.flag().and(alike.or(self.for_flags.first())).unwrap_or(&self.for_variables)
     }
 
-    /// Checks the settings that were read again after an edit. The variables `ignored` may change.
+    /// Checks that an edit changed the settings as `writes` asks, and changed no others except those in `ignored`.
     fn verify(
         &self,
         edited: &Self,
@@ -146,18 +145,19 @@ impl Stored {
 }
 
 impl Write {
-    /// The new value. An empty one removes the setting too.
+    /// Returns the new value, or `None` to remove the setting. An empty value also removes it.
     fn wanted(&self) -> Option<&str> {
         self.value.as_deref().filter(|value| !value.is_empty())
     }
 
-    /// Whether the stored settings have the new value. A value that is only equivalent is still written once.
-    /// After that, an equivalent value counts as done.
+    /// Whether the stored settings have the new value after `steps` edits. An equivalent spelling counts only after the
+    /// first edit, so it is still rewritten once.
     fn is_done(&self, stored: &Stored, steps: usize) -> bool {
         let value = stored.get(&self.key);
         value == self.wanted() || steps > 0 && self.key.is_same(value, self.wanted())
     }
 
+    /// Builds the error for an edit that would not give etcd the new value.
     fn without_effect(&self) -> NotUnderstood {
         let why = format!("changing `{}` in this file would not give etcd the new value", self.key);
         NotUnderstood::new(&self.place.file, why)

@@ -1,4 +1,4 @@
-//! A project of Docker Compose, and those of its services that run etcd.
+//! Reads a Docker Compose project, and finds the services that run etcd.
 
 mod attachment;
 mod command;
@@ -22,7 +22,7 @@ use crate::config::compose::values::{map_strings, path_in};
 use crate::config::disk_overlay::{DiskOverlay, file_name};
 use crate::config::{ContainerSpec, Files, NotUnderstood, Stored};
 
-/// Compose takes the first of these that exists, and then the first of [`OVERRIDES`].
+/// The default names of the compose file. Compose uses the first that exists, and then the first of [`OVERRIDES`].
 const FILES: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
 const OVERRIDES: [&str; 4] = [
@@ -39,9 +39,9 @@ const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 )]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ComposeProject {
-    /// The name, with which the names of its containers and volumes begin.
+    /// The project name, which prefixes the names of its containers and volumes.
     pub name: String,
-    /// The folder from which relative paths start.
+    /// The directory against which relative paths are resolved.
     pub directory: String,
     /// The compose files. A later one overrides an earlier one.
     pub files: Vec<String>,
@@ -53,7 +53,7 @@ pub(crate) struct ComposeProject {
 #[derive(Clone, Debug)]
 pub(crate) struct ComposeService {
     pub name: String,
-    /// It may be incomplete if `stored` is an error.
+    /// The service's container. It may be incomplete if `stored` is an error.
     pub container: ContainerSpec,
     pub surroundings: Surroundings,
     pub stored: Result<Stored, NotUnderstood>,
@@ -62,14 +62,15 @@ pub(crate) struct ComposeService {
 }
 
 impl ComposeProject {
-    /// The project that `docker compose up` would find in a folder. `None`: there is no compose file.
+    /// Returns the project that `docker compose up` would find in a directory, or `None` if there is no compose file.
     pub(crate) fn in_directory(directory: &str, files: &Files) -> Option<Self> {
-        // All names are asked for, so that one trip to the host fetches them.
+        // Request every name, so that one round trip to the host fetches them all.
         let first = |names: [&str; 4]| {
             let found = names.map(|name| files.get(&path_in(directory, name)));
             found.into_iter().flatten().next().map(|file| file.path.clone())
         };
         let (main, overriding) = (first(FILES), first(OVERRIDES));
+
         let disk = DiskOverlay::new(files);
         let mut project = Self { directory: path_in(directory, "."), ..Self::default() };
         // A file that cannot be read is reported by `services`.
@@ -78,6 +79,7 @@ impl ComposeProject {
             Some(list) => list.split(':').map(|name| path_in(directory, name)).collect(),
             None => [main?].into_iter().chain(overriding).collect(),
         };
+
         let model = Model::read(&project, &disk).ok();
         let written = model.as_ref().and_then(|model| model.shared.get("name")?.as_str());
         let name = variables.value(PROJECT_NAME).or(written.filter(|name| !name.is_empty()));
@@ -86,14 +88,15 @@ impl ComposeProject {
         Some(Self { name: name.trim_start_matches(['_', '-']).to_owned(), ..project })
     }
 
-    /// The services that run an etcd server, to judge by their files or because they are `known` to. Fails if a file is
-    /// missing or cannot be parsed.
+    /// Returns the services that appear to run an etcd server, and those named in `known`. Fails if a file is missing
+    /// or cannot be parsed.
     pub(crate) fn services(
         &self,
         files: &Files,
         known: &[String],
     ) -> Result<Vec<ComposeService>, NotUnderstood> {
         let disk = DiskOverlay::new(files);
+
         let model = Model::read(self, &disk)?;
         let mut services = Vec::new();
         for service in model
@@ -113,7 +116,7 @@ impl ComposeProject {
         Ok(services)
     }
 
-    /// One self-contained compose file with only this service, for the same directory on a new host.
+    /// Builds a self-contained compose file with only this service, for the same directory on a new host.
     pub(crate) fn template(&self, service: &str, files: &Files) -> Result<String, NotUnderstood> {
         let disk = DiskOverlay::new(files);
         let model = Model::read(self, &disk)?;
@@ -129,6 +132,7 @@ impl ComposeProject {
                 service.environment.iter().map(|(name, set)| format!("{name}={}", set.value));
             fields.insert("environment".to_owned(), entries.collect());
         }
+
         let mut root = Map::new();
         root.insert("name".to_owned(), self.name.as_str().into());
         root.insert("services".to_owned(), json!({ &service.name: fields }));
@@ -141,11 +145,12 @@ impl ComposeProject {
                 root.insert(section.to_owned(), used.into());
             }
         }
+
         serde_yaml::to_string(&map_strings(&Value::Object(root), &mut escaped))
             .map_err(|_| service.refusal("cannot be written as YAML"))
     }
 
-    /// The options with which `docker compose` finds exactly this project.
+    /// Returns the options with which `docker compose` finds exactly this project.
     pub(crate) fn options(&self) -> Vec<String> {
         let mut options = vec![
             format!("--project-name={}", self.name),
@@ -156,12 +161,14 @@ impl ComposeProject {
         options
     }
 
+    /// Reads the variables for interpolation from the project's environment files, or else from `.env`.
     fn variables(&self, disk: &DiskOverlay) -> Result<Variables, NotUnderstood> {
         let mut files: Vec<_> =
             self.env_files.iter().map(|path| model::required(disk, path)).collect();
         if files.is_empty() {
             files.extend(disk.get(&path_in(&self.directory, ".env")).map(Ok));
         }
+
         let mut variables = Variables::default();
         for file in files {
             for entry in env_file::entries(&file?)? {

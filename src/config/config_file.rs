@@ -15,7 +15,7 @@ use crate::config::{File, FileEdit, Key, NotUnderstood, Place, Setting, Stored, 
 
 pub(super) struct ConfigFile {
     pub place: Place,
-    /// `None` if the file does not exist yet.
+    /// The file on the host. `None` if it does not exist yet.
     pub file: Option<File>,
     pub settings: BTreeMap<Key, Setting>,
     /// Why etcd refuses the file.
@@ -44,15 +44,17 @@ impl ConfigFile {
         stored.for_flags = vec![self.place.clone()];
     }
 
-    /// The file after one step of a write. A key that occurs twice takes two steps to remove.
+    /// Returns the next edit for `write`. A key that occurs twice takes two edits to remove.
     pub(super) fn edit(&self, write: &Write) -> Result<FileEdit, NotUnderstood> {
         let key = &write.key;
         let refusal = |why: String| NotUnderstood::new(&self.place.file, why);
         let text = self.file.as_ref().map_or(Ok(""), File::readable)?;
         let document = YamlDocument::read(text).map_err(|error| refusal(error.why()))?;
+
         let flag = key.flag().unwrap_or_default();
         let path = path_of(&flag)
             .ok_or_else(|| refusal(format!("`{key}` cannot be set in a configuration file")))?;
+
         let text = if let Some(value) = write.wanted() {
             let wrong = || format!("the value of `{key}` must be {}", described(key.flag_type()));
             let value = typed(key, value).ok_or_else(|| refusal(wrong()))?;
@@ -65,10 +67,12 @@ impl ConfigFile {
         Ok(FileEdit { path: self.place.file.clone(), text })
     }
 
+    /// Reads every setting in the file, and records a fault for each value of the wrong type.
     fn add_all(&mut self, root: &Node) {
         if !matches!(root.content, Content::Mapping { .. } | Content::Null) {
             self.add_fault("it is not a YAML mapping".to_owned());
         }
+
         let is_parent =
             |name: &str| PATHS.iter().any(|(_, path)| path.split(' ').next() == Some(name));
         let names = root.fields().iter().map(yaml::Field::name).filter(|name| !is_parent(name));
@@ -104,7 +108,7 @@ impl ConfigFile {
     }
 }
 
-/// The value as its flag would have it. `None`: it has another type.
+/// Converts a YAML value to the text of its flag. Returns `None` if the value has the wrong type.
 fn value_of(node: &Node, kind: Option<FlagType>) -> Option<String> {
     match (&node.content, kind) {
         (Content::Null, _) => Some(String::new()),
@@ -122,6 +126,7 @@ fn value_of(node: &Node, kind: Option<FlagType>) -> Option<String> {
     }
 }
 
+/// Describes the YAML value that a flag type requires, for an error message.
 fn described(kind: Option<FlagType>) -> &'static str {
     match kind {
         Some(FlagType::Boolean) => "`true` or `false`, without quotes",

@@ -32,41 +32,43 @@ pub(crate) enum Engine {
     Podman,
 }
 
-/// All about a container that is no setting of etcd. Its image is among the settings, whose paths are paths inside it.
+/// The options of a container that are not etcd settings. The image counts as a setting, and paths in settings are
+/// paths inside the container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ContainerSpec {
     pub engine: Engine,
-    /// `None`: the engine or compose makes one up.
+    /// The container's name. `None` if the engine or Compose generates it.
     pub name: Option<String>,
-    /// The folders and files of the host that it mounts, by their absolute paths.
+    /// The bind mounts of host directories and files, with absolute paths.
     pub mounts: Vec<Mount>,
     pub volumes: Vec<Volume>,
-    /// `USER` or `USER:GROUP`, by number or by a name that the host knows. `None`: the image decides.
+    /// The user to run as: `USER` or `USER:GROUP`, by number or by a name on the host. `None` uses the image's default.
     pub user: Option<String>,
     pub has_host_network: bool,
-    /// The ports of the host that lead into a network of its own.
+    /// The host ports that are forwarded into the container's own network.
     pub published_ports: Vec<u16>,
     /// The program that replaces the image's entry point.
     pub entrypoint: Option<String>,
     /// The first word of the command that replaces the image's, unless that word is a flag.
     pub command: Option<String>,
-    /// `None`: the image decides.
+    /// The working directory in the container. `None` uses the image's default.
     pub working_dir: Option<String>,
-    /// The lines that are added to its `/etc/hosts`, as `NAME:ADDRESS` or `NAME=ADDRESS`.
+    /// The entries that are added to the container's `/etc/hosts`, as `NAME:ADDRESS` or `NAME=ADDRESS`.
     pub extra_hosts: Vec<String>,
 }
 
-/// A volume that the engine keeps.
+/// A volume that the container engine manages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Volume {
-    /// Its name in the engine. `None`: it is anonymous, or in memory, so a new container does not find it again.
+    /// The volume's name in the engine. `None` for an anonymous or in-memory volume, which a new
+    /// container does not get.
     pub name: Option<String>,
     /// The path in the container.
     pub container: String,
 }
 
 impl ContainerSpec {
-    /// Where `HOST:PORT` leads from inside.
+    /// Resolves `HOST:PORT` to a socket address with the container's `extra_hosts`, if the host is listed there.
     pub(crate) fn destination(&self, authority: &str) -> Option<String> {
         let (host, port) = authority.rsplit_once(':')?;
         let address = self

@@ -27,16 +27,18 @@ impl<'a> DiskOverlay<'a> {
             let (path, real_path) = (path.clone(), path.clone());
             files.push(File { path, real_path, text: None, modified: 0 });
         }
+
         for file in &mut files {
             if let Some(edit) = self.edited.get(&file.real_path) {
                 file.text = Some(edit.text.clone());
             }
         }
+
         files.sort_by(|one, other| one.path.cmp(&other.path));
         files
     }
 
-    /// `old` is the file that was read at this path, if there is one.
+    /// Records an edit, or fails if it would not persist. `old` is the file that was read at this path, if any.
     pub(super) fn write(
         &mut self,
         edit: FileEdit,
@@ -47,6 +49,7 @@ impl<'a> DiskOverlay<'a> {
             let why = "it belongs to a package or is generated, and no other file overrides it";
             return Err(NotUnderstood::new(&edit.path, why));
         }
+
         if old.is_none() && !self.created.contains(&edit.path) {
             self.created.push(edit.path.clone());
         }
@@ -82,7 +85,7 @@ pub(super) fn absolute(directory: &str, path: &str) -> String {
     format!("{}/{}", directory.trim_end_matches('/'), path.trim_start_matches("./"))
 }
 
-/// An absolute path as container engines record it: `..` is resolved without regard to symbolic links.
+/// Normalizes an absolute path as container engines do: `..` is resolved without regard to symbolic links.
 pub(super) fn cleaned(path: &str) -> String {
     let mut parts = Vec::new();
     for part in path.split('/').filter(|part| !matches!(*part, "" | ".")) {

@@ -87,14 +87,14 @@ const UNITS: [(&str, i64); 8] = [
 ];
 
 impl FlagType {
-    /// `None`: no known release has this flag.
+    /// Returns the type of a flag, or `None` if no known release has the flag.
     pub(super) fn of_flag(flag: &str) -> Option<Self> {
         let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
         let has_flag = |(_, flags): &&(Self, &str)| flags.split(' ').any(|known| known == flag);
         FLAGS.iter().find(has_flag).map(|(kind, _)| *kind)
     }
 
-    /// The type that the value of an unknown flag suggests.
+    /// Guesses the type of an unknown flag from its value.
     pub(super) fn guessed(value: &str) -> Self {
         match value {
             "true" | "false" => Self::Boolean,
@@ -110,7 +110,7 @@ impl FlagType {
     }
 }
 
-/// The numbers that may be negative.
+/// The numeric flags that accept negative values.
 const SIGNED: [&str; 5] = [
     "backend-batch-limit",
     "compaction-batch-limit",
@@ -136,15 +136,17 @@ fn is_url(text: &str) -> bool {
     }
 }
 
-/// `checkBindURLs` in `embed/config.go`. A URL with a placeholder does not parse.
+/// Whether a URL has a host name, which `checkBindURLs` in `embed/config.go` rejects for a listener. A URL with a
+/// placeholder does not parse, and so does not count.
 fn has_name(url: &str) -> bool {
     Url::parse(url.trim()).is_ok_and(|url| url.has_host_name() && !url.host().contains(':'))
 }
 
-/// What a flag takes, if etcd exits on this value.
+/// Checks a flag's value. If etcd would exit on it, returns a description of the valid values.
 pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Option<&'static str> {
     let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
     let is_one_of = |words: &str, value: &str| words.split(' ').any(|word| word == value);
+
     let (fits, expected) = match (FlagType::of_flag(flag)?, flag) {
         (FlagType::Boolean, _) => (boolean(value).is_some(), "`true` or `false`"),
         (FlagType::Number, _) if SIGNED.contains(&flag) => (
@@ -186,6 +188,7 @@ pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Opt
         ),
         (FlagType::List | FlagType::Directory | FlagType::Text, _) => return None,
     };
+
     (!fits).then_some(expected)
 }
 
@@ -206,6 +209,7 @@ pub(super) fn number(value: &str) -> Option<i128> {
     if digits.split('_').any(str::is_empty) || digits.contains('+') {
         return None;
     }
+
     let digits = digits.replace('_', "").to_lowercase();
     let (digits, radix) = match digits.split_at_checked(2) {
         Some(("0x", rest)) => (rest, 16),
@@ -223,6 +227,7 @@ pub(super) fn nanoseconds(value: &str) -> Option<i128> {
     if rest == "0" {
         return Some(0);
     }
+
     let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
     let mut total = 0;
     loop {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::config::flag_types::FlagType;
 use crate::config::{Key, Values};
 
-/// The arguments after the program.
+/// etcd's parsed command line, without the program name.
 pub(super) struct Flags {
     /// The flags in their order. If a setting occurs twice, the last flag wins.
     pub all: Vec<Flag>,
@@ -21,13 +21,14 @@ pub(super) struct Flag {
     pub form: Form,
 }
 
+/// How a flag and its value are written on the command line.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
-    /// `--name=m1`.
+    /// The value follows `=`, as in `--name=m1`.
     Joined,
-    /// `--name m1`.
+    /// The value is the next argument, as in `--name m1`.
     Separate,
-    /// `--auto-tls`.
+    /// The flag has no value, as in `--auto-tls`.
     Bare,
 }
 
@@ -39,6 +40,7 @@ impl Flags {
             if argument == "--" && rest.peek().is_none() {
                 break;
             }
+
             let flag = argument.strip_prefix("--").or(argument.strip_prefix('-')).unwrap_or("");
             let (name, joined) = flag.split_once('=').map_or((flag, None), |(n, v)| (n, Some(v)));
             // etcd stops parsing here. The later flags are still read, because they show what was intended.
@@ -46,6 +48,7 @@ impl Flags {
                 flags.faults.push(format!("argument {} of etcd is not a flag", index + 1));
                 continue;
             }
+
             let kind = FlagType::of_flag(name);
             // An unknown flag may belong to a later release. It counts as a boolean if no value follows it.
             let is_value = |(_, next): &(usize, &String)| match kind {
@@ -61,6 +64,7 @@ impl Flags {
             } else {
                 ("", Form::Bare)
             };
+
             if value.is_empty() && (form == Form::Bare || kind.is_some_and(FlagType::needs_value)) {
                 flags.faults.push(format!("the flag `--{name}` has no value"));
             }
@@ -73,14 +77,15 @@ impl Flags {
         self.all.iter().rfind(|flag| flag.key == *key)
     }
 
-    /// The configuration file, which makes etcd ignore all other flags and their variables.
+    /// Returns the path of the configuration file, from the flag or else from `variable`. With such a file, etcd
+    /// ignores all other flags and their variables.
     pub(super) fn config_file(&self, variable: Option<String>) -> Option<String> {
         let flag = self.last(&Key::CONFIG_FILE).map(|flag| flag.value.clone());
         flag.into_iter().chain(variable).find(|path| !path.is_empty())
     }
 
-    /// One fault for each flag whose variable is also set, even to an empty value. That is fatal since etcd
-    /// 3.4.
+    /// Returns an error message for each flag whose variable is also set, even to an empty value. That is
+    /// fatal since etcd 3.4.
     pub(super) fn conflicts(&self, is_set: impl Fn(&Key) -> bool) -> BTreeMap<Key, String> {
         let conflict = |flag: &Flag| {
             let (key, name) = (flag.key.clone(), flag.key.flag()?);
@@ -91,7 +96,7 @@ impl Flags {
         self.all.iter().filter_map(conflict).collect()
     }
 
-    /// The arguments for a new flag, in the same form as the last flag that has a value.
+    /// Returns the arguments for a new flag, in the same form as the last flag that has a value.
     pub(super) fn arguments_for(&self, flag: &str, value: &str) -> Vec<String> {
         let may_be_separate =
             |kind: Option<FlagType>| kind.is_some_and(|kind| kind != FlagType::Boolean);
@@ -106,7 +111,7 @@ impl Flags {
 }
 
 impl Flag {
-    /// What replaces `old`, the argument that has the flag's value.
+    /// Rewrites `old`, the argument that holds the flag's value, with a new value.
     pub(super) fn argument_with(&self, old: &str, value: &str) -> String {
         match self.form {
             Form::Separate => value.to_owned(),
@@ -116,14 +121,15 @@ impl Flag {
         }
     }
 
-    /// The index of the argument that has the flag's value.
+    /// Returns the index of the argument that has the flag's value.
     pub(super) fn last_index(&self) -> usize {
         self.index + usize::from(self.form == Form::Separate)
     }
 }
 
-/// The settings of a process, from its command line (including the program) and its environment. Only `ETCD_*`
-/// variables count, and other variables for which `is_wanted` is true. A configuration file is not read.
+/// Returns the settings of a process, from its command line (including the program) and its environment.
+///
+/// Only `ETCD_*` variables count, and other variables for which `is_wanted` is true. A configuration file is not read.
 pub(crate) fn of_process(
     arguments: &[String],
     environment: &BTreeMap<String, String>,
@@ -131,14 +137,17 @@ pub(crate) fn of_process(
 ) -> Values {
     let flags = Flags::parse(arguments.get(1..).unwrap_or_default());
     let config_file = flags.config_file(environment.get(Key::CONFIG_FILE.as_str()).cloned());
+
     let mut values: Values =
         environment.iter().map(|(name, value)| (Key::from_variable(name), value.clone())).collect();
     values.retain(|key, _| key.as_str().starts_with("ETCD_") || is_wanted(key));
     values.extend(flags.all.into_iter().map(|flag| (flag.key, flag.value)));
+
     if let Some(path) = config_file {
         values.retain(|key, _| key.flag().is_none());
         values.insert(Key::CONFIG_FILE, path);
     }
+
     values.retain(|_, value| !value.is_empty());
     values
 }

@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::{fmt, mem};
 
-/// What was fetched from one host. It may hold secrets, so it is never serialized or printed.
+/// The files that were fetched from one host. They may hold secrets, so their text is never serialized or printed.
 #[derive(Default)]
 pub(crate) struct Files {
     /// The regular files that each pattern matches, sorted bytewise by path.
     matches: BTreeMap<String, Vec<File>>,
-    /// The paths of files that the host has yet to get.
+    /// The paths of files that do not exist on the host yet, but are assumed to.
     assumed: BTreeSet<String>,
+    /// The patterns that a reader requested, and that have not been fetched.
     lacking: Mutex<BTreeSet<String>>,
 }
 
@@ -25,9 +26,9 @@ pub(crate) struct File {
     /// The path with symbolic links resolved. It is `/dev/null` for a masked unit or drop-in, whose text is
     /// empty.
     pub real_path: String,
-    /// `None` if the file is binary, is very large, or holds a private key.
+    /// The file's content. `None` if the file is binary, is very large, or holds a private key.
     pub text: Option<String>,
-    /// When it last changed, in milliseconds since 1970.
+    /// The modification time, in milliseconds since 1970.
     pub modified: i64,
 }
 
@@ -39,17 +40,17 @@ pub(crate) struct FileEdit {
 }
 
 impl Files {
-    /// The file at this path. `None`: there is none, or it was not fetched yet.
+    /// Returns the file at this path, or `None` if there is none, or it was not fetched yet.
     pub(crate) fn get(&self, path: &str) -> Option<&File> {
         self.matching(&Self::literal(path)).first()
     }
 
-    /// The file at this path, by whichever pattern it was fetched.
+    /// Returns the file at this path, whichever pattern fetched it. Assumed files do not count.
     pub(crate) fn fetched(&self, path: &str) -> Option<&File> {
         self.matches.values().flatten().find(|file| file.path == path && !self.is_assumed(path))
     }
 
-    /// The files that a pattern of the shell matches. `*` does not match a leading dot.
+    /// Returns the files that match a glob, or records the glob as not fetched yet. `*` does not match a leading dot.
     pub(crate) fn matching(&self, pattern: &str) -> &[File] {
         if let Some(files) = self.matches.get(pattern) {
             return files;
@@ -58,13 +59,13 @@ impl Files {
         &[]
     }
 
-    /// The pattern that matches only this path.
+    /// Escapes a path into a glob that matches only that path.
     pub(crate) fn literal(path: &str) -> String {
         let escaped = |c: char| "\\*?[".contains(c).then_some('\\').into_iter().chain([c]);
         path.chars().flat_map(escaped).collect()
     }
 
-    /// The patterns that were requested since the last call, and have not been fetched.
+    /// Returns the patterns that were requested since the last call, and have not been fetched.
     pub(crate) fn take_lacking(&mut self) -> BTreeSet<String> {
         mem::take(self.lacking.get_mut().unwrap_or_else(PoisonError::into_inner))
     }

@@ -1,4 +1,4 @@
-//! Settings that no supported etcd takes, and what was probably meant.
+//! Detects misspelled names and invalid values of settings, and suggests corrections.
 
 use crate::base::amount::Size;
 use crate::base::spelling::nearest;
@@ -7,7 +7,7 @@ use crate::config::flag_types;
 use crate::config::removed_flags::{Removed, real_spelling};
 use crate::config::setting_name::Key;
 
-/// A wrong name or value. It never quotes the value.
+/// A problem with a setting's name or value, and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mistake {
     pub problem: String,
@@ -15,7 +15,8 @@ pub(crate) struct Mistake {
 }
 
 impl Mistake {
-    /// etcd ignores such a variable. One without `ETCD_` counts only if it spells a flag: it may be for Go or a wrapper.
+    /// Reports a variable that etcd does not know, and so ignores. A name without `ETCD_` is reported only if it spells
+    /// a flag, because it may be meant for Go or a wrapper.
     pub(crate) fn in_name(key: &Key) -> Option<Self> {
         let spelt = key.as_str().to_lowercase().replace('_', "-");
         let spelt = spelt.trim_start_matches('-').trim_start_matches("etcd-");
@@ -23,6 +24,7 @@ impl Mistake {
         if is_setting(key) || (key.flag().is_none() && !spells_flag) {
             return None;
         }
+
         let plain = spelt.trim_start_matches("experimental-");
         let longer = || flag_types::names().find(|flag| flag.starts_with(plain));
         let remedy = match nearest(plain, flag_types::names()).or_else(longer) {
@@ -37,13 +39,14 @@ impl Mistake {
         Some(Self { problem: format!("etcd has no setting `{key}`"), remedy })
     }
 
-    /// etcd exits on such a value, unless its `version` lacks the setting.
+    /// Reports a value on which etcd exits, without quoting it. A setting that `version` lacks is not checked.
     pub(crate) fn in_value(key: &Key, value: &str, version: Option<Version>) -> Option<Self> {
         let is_ignored = value.is_empty()
             || !is_setting(key)
             || version.is_some_and(|version| Removed::find(key, value, version).is_some());
         let expected =
             flag_types::expected(&key.flag()?, value, version).filter(|_| !is_ignored)?;
+
         let remedy = match value.parse().ok().filter(|_| key.as_str().ends_with("_BYTES")) {
             Some(Size(bytes)) => format!("specify the value in bytes: `{bytes}`"),
             None => "correct it, because etcd does not start with that value".to_owned(),
@@ -52,6 +55,7 @@ impl Mistake {
     }
 }
 
+/// Whether some release has this setting with exactly this spelling, including the `experimental-` prefix.
 fn is_setting(key: &Key) -> bool {
     key.is_known() && key.flag().is_some_and(|flag| Key::from_flag(&real_spelling(&flag)) == *key)
 }

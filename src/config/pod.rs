@@ -23,7 +23,7 @@ pub(crate) struct Pod {
 }
 
 impl Pod {
-    /// Reads a manifest that is, or will be, at `path`. `None`: it has nothing to do with etcd.
+    /// Reads a manifest that is, or will be, at `path`. Returns `None` if the pod does not appear to run etcd.
     pub(crate) fn read(path: &str, text: &str, files: &Files) -> Option<Self> {
         let document = match YamlDocument::read(text) {
             Ok(document) => document,
@@ -36,6 +36,7 @@ impl Pod {
                 });
             }
         };
+
         let (mounts, container) = Container::find(path, &document, &DiskOverlay::new(files))?;
         Some(Self {
             mounts,

@@ -35,7 +35,8 @@ pub(super) fn is_proxy(argument: &str) -> bool {
     matches!(argument, "gateway" | "grpc-proxy")
 }
 
-/// The engine that a program is. podman's package for Docker's users installs a script called `docker`.
+/// Returns the container engine that a program runs, if any. The name is not enough, because podman's compatibility
+/// package installs a script called `docker`.
 pub(super) fn engine(path: &str, file: Option<&File>) -> Option<Engine> {
     let named = file_name(path).parse().ok()?;
     let Some(file) = file else { return Some(named) };
@@ -43,7 +44,7 @@ pub(super) fn engine(path: &str, file: Option<&File>) -> Option<Engine> {
     Some(if words.any(|word| file_name(word) == "podman") { Engine::Podman } else { named })
 }
 
-/// An image without its registry, its folders, and its tag or digest.
+/// Returns an image's name without its registry, namespace, tag or digest.
 pub(super) fn image_name(image: &str) -> &str {
     file_name(image).split([':', '@']).next().unwrap_or_default()
 }
@@ -57,7 +58,7 @@ pub(super) fn is_etcd_image(image: &str) -> bool {
     is_etcd(&parts.filter(|part| !is_platform(part)).collect::<Vec<_>>().join("-"))
 }
 
-/// The text of a program that is a script.
+/// Returns the text of a file if it is a script, which begins with `#!`.
 pub(super) fn script(file: &File) -> Option<&str> {
     file.text.as_deref().filter(|text| text.starts_with("#!"))
 }
@@ -78,7 +79,7 @@ pub(super) fn verify_is_etcd(
     Err(why)
 }
 
-/// The words of a command or a script that is not understood, without its comments.
+/// Splits a command or script into approximate words without parsing it, and skips comment lines.
 pub(super) fn rough_words(text: &str) -> impl Iterator<Item = &str> {
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     let is_separator = |c: char| c.is_whitespace() || "\"'`\\=,;:|&<>(){}".contains(c);

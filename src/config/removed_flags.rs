@@ -1,6 +1,7 @@
-//! The settings that a release of etcd lacks, because it has removed them or is older than they are. A table is needed because the etcd in an image cannot be
-//! asked before it starts. Even an installed binary names only the first flag that it rejects, and never a
-//! variable.
+//! The settings that a release of etcd lacks, because they were removed earlier or added later.
+//!
+//! A table is needed because the etcd in an image cannot be asked before it starts. Even an installed binary names only
+//! the first flag that it rejects, and never a variable.
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
@@ -21,8 +22,8 @@ const fn v(minor: u16, patch: u16) -> Version {
     Version::new(3, minor, patch)
 }
 
-/// Flags that 3.4.0 has not, by the first release of each minor version that has them. All minor versions after the
-/// last one have them too. 3.7 has added none.
+/// Flags added after 3.4.0, with the first release of each minor version that has them. All later minor versions have
+/// them too. 3.7 added none.
 const ADDED: [(&[Version], &str); 13] = [
     (&[v(4, 10)], "auth-token-ttl unsafe-no-fsync"),
     (&[v(4, 11)], "experimental-watch-progress-notify-interval"),
@@ -71,13 +72,14 @@ const ADDED_VALUES: [(&[Version], &str, &str); 3] = [
     (&[v(7, 0)], "feature-gates", "PriorityRequest"),
 ];
 
-/// Flags that 3.5 has renamed.
+/// Flags that 3.5 renamed, each with its new variable.
 const RENAMED: [(&str, &str); 2] = [
     ("log-output", "ETCD_LOG_OUTPUTS"),
     ("experimental-backend-bbolt-freelist-type", "ETCD_BACKEND_BBOLT_FREELIST_TYPE"),
 ];
 
-/// 3.7 has no `experimental-` flag. These became feature gates, and the others lost the prefix.
+/// The `experimental-` flags that became feature gates, each with its gate. The others lost the prefix,
+/// so 3.7 has no such flag.
 const FEATURE_GATES: [(&str, &str); 6] = [
     ("compact-hash-check-enabled", "CompactHashCheck"),
     ("enable-lease-checkpoint", "LeaseCheckpoint"),
@@ -95,20 +97,20 @@ const VALUES: [(u16, &str, &str); 2] =
 #[derive(Clone, Debug)]
 pub(crate) struct Removed {
     key: Key,
-    /// The version that lacks it.
+    /// The version that lacks the setting.
     version: Version,
-    /// The first releases that have it, if it is newer than that version.
+    /// The first releases that have the setting, if it is newer than `version`.
     added: Option<&'static [Version]>,
-    /// The minor version of etcd 3 that has removed it, or else that of `version`.
+    /// The minor version of etcd 3 that removed the setting, or else the minor version of `version`.
     minor: u16,
-    /// Set if only this value is lacking. etcd then rejects it in a variable too.
+    /// The unsupported value, if the flag itself exists. etcd then rejects the value in a variable too.
     value: Option<&'static str>,
     /// The replacement with the same effect, as lines of `host.env`.
     successors: Vec<String>,
 }
 
 impl Removed {
-    /// `None`: as far as is known, this version accepts the setting.
+    /// Checks whether `version` lacks a setting or its value. Returns `None` if, as far as is known, it has both.
     pub(crate) fn find(key: &Key, value: &str, version: Version) -> Option<Self> {
         let flag = &*key.flag()?;
         let since = |minor| Self {
@@ -119,16 +121,19 @@ impl Removed {
             value: None,
             successors: Vec::new(),
         };
+
         if let Some(added) = added_after(flag, version) {
             let successors = experimental_forms(flag, value, version);
             return Some(Self { added: Some(added), successors, ..since(version.minor) });
         }
+
         let is_newer = |(added, name, new): &&(&[Version], &str, &str)| {
             *name == flag && pairs(value).any(|(word, _)| word == *new) && !has(added, version)
         };
         if let Some((added, _, new)) = ADDED_VALUES.iter().find(is_newer) {
             return Some(Self { added: Some(added), value: Some(new), ..since(version.minor) });
         }
+
         let is_dropped = |(_, flags): &&(u16, &str)| lists(flags, flag);
         let removed = if let Some((minor, _)) = DROPPED.iter().find(is_dropped) {
             since(*minor)
@@ -147,6 +152,7 @@ impl Removed {
                 VALUES.iter().find(|(_, name, old)| (*name, *old) == (flag, value))?;
             Self { value: Some(old), ..since(*minor) }
         };
+
         (removed.minor <= version.minor).then_some(removed)
     }
 
@@ -155,8 +161,10 @@ impl Removed {
         self.value.is_none()
     }
 
-    /// The finding for this setting. etcd exits on a removed flag, but ignores a removed variable or key. An
-    /// ignored setting is reported only once: in the change from a version that has it. `runs` is the current version.
+    /// Builds the refusal or warning for this setting. `runs` is the member's current version.
+    ///
+    /// etcd exits on a removed flag, but ignores a removed variable or key. An ignored setting is reported only once:
+    /// in the change from a version that has it.
     pub(crate) fn finding(
         &self,
         owner: &str,
@@ -168,6 +176,7 @@ impl Removed {
         let etcd = if is_added_by_patch { self.version.to_string() } else { format!("3.{minor}") };
         let flag = key.flag()?;
         let setting = self.value.map_or_else(|| flag.clone(), |value| format!("{flag}={value}"));
+
         let has_it = |runs: Version| added.map_or(runs.minor < *minor, |added| has(added, runs));
         // `host.env` must not name these, and they have no effect on a member that has data.
         let is_reserved = flag.starts_with("proxy") || flag.starts_with("discovery");
@@ -193,7 +202,7 @@ impl Removed {
     }
 }
 
-/// A known flag as some release spells it, which may be with or without the prefix `experimental-`.
+/// Adds or removes the `experimental-` prefix of a known flag if needed, to give a spelling that some release has.
 pub(super) fn real_spelling(flag: &str) -> String {
     let plain = flag.trim_start_matches("experimental-");
     let prefixed = format!("experimental-{plain}");
@@ -205,19 +214,19 @@ pub(super) fn real_spelling(flag: &str) -> String {
     if needs_prefix || (takes_prefix && flag != plain) { prefixed } else { plain.to_owned() }
 }
 
-/// The first releases that have a flag, if this version is too old for it.
+/// Returns the first releases that have a flag, if this version is too old for it.
 fn added_after(flag: &str, version: Version) -> Option<&'static [Version]> {
     let (added, _) = ADDED.iter().find(|(_, flags)| lists(flags, flag))?;
     (!has(added, version)).then_some(added)
 }
 
-/// Whether a version has what these releases have added.
+/// Whether `version` has a flag or value that first appeared in the releases `added`.
 fn has(added: &[Version], version: Version) -> bool {
     let first = added.iter().find(|first| first.minor == version.minor).or(added.last());
     first.is_none_or(|first| version >= *first)
 }
 
-/// The lines of `host.env` that have the effect of a flag of 3.6 in an older version.
+/// Returns the `host.env` lines that replace a 3.6 flag with its `experimental-` equivalents in an older version.
 fn experimental_forms(flag: &str, value: &str, version: Version) -> Vec<String> {
     let mut forms = Vec::new();
     if lists(ONCE_EXPERIMENTAL, flag) {
@@ -228,6 +237,7 @@ fn experimental_forms(flag: &str, value: &str, version: Version) -> Vec<String> 
             forms.extend(known.map(|(plain, _)| (*plain, is_on)));
         }
     }
+
     let lines = forms.into_iter().filter_map(|(plain, value)| {
         let flag = format!("experimental-{plain}");
         let exists = added_after(&flag, version).is_none();
@@ -236,7 +246,7 @@ fn experimental_forms(flag: &str, value: &str, version: Version) -> Vec<String> 
     lines.collect()
 }
 
-/// The parts of `A=true,B=false`. A plain word has an empty value.
+/// Splits `A=true,B=false` into names and values. A plain word has an empty value.
 fn pairs(value: &str) -> impl Iterator<Item = (&str, &str)> {
     let pairs = value.split(',').map(|part| part.split_once('=').unwrap_or((part, "")));
     pairs.map(|(name, value)| (name.trim(), value.trim()))

@@ -32,11 +32,11 @@ pub(crate) struct MemberSettings {
     pub running_version: Option<Version>,
     /// The key type of the certificate that the member presents to clients.
     pub server_key: Option<KeyAlgorithm>,
-    /// The key type of the certificate that it presents to peers.
+    /// The key type of the certificate that the member presents to peers.
     pub peer_key: Option<KeyAlgorithm>,
 }
 
-/// What a rule found.
+/// A problem that a rule found in a member's settings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SettingProblem {
     pub effect: SettingEffect,
@@ -48,15 +48,15 @@ pub(crate) struct SettingProblem {
 /// What etcd does with a bad setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SettingEffect {
-    /// It exits during startup.
+    /// etcd exits during startup.
     Exits,
-    /// It starts, but rejects every write, every transaction or every TLS handshake.
+    /// etcd starts, but rejects every write, every transaction or every TLS handshake.
     BlocksRequests,
-    /// It runs as if the setting were absent.
+    /// etcd runs as if the setting were absent.
     Ignored,
-    /// It keeps so much history that auto-compaction is effectively off.
+    /// etcd keeps so much history that auto-compaction is effectively off.
     EndlessRetention,
-    /// It works, but some workloads or clients will fail.
+    /// etcd works, but some workloads or clients will fail.
     Risky,
 }
 
@@ -80,7 +80,7 @@ impl MemberSettings {
         self.values.contains_key(&Key::CONFIG_FILE)
     }
 
-    /// The value that etcd uses. It ignores an empty one, and a setting that its version lacks.
+    /// Returns the value that etcd uses, or `None` if the setting is absent, empty, or unsupported by its version.
     fn get(&self, name: &str) -> Option<&str> {
         let (key, value) = self.values.get_key_value(name)?;
         let is_lacking =
@@ -110,7 +110,8 @@ impl MemberSettings {
 }
 
 impl SettingProblem {
-    /// Whether the problem is worth reporting without the host's own settings, because few hosts have one that resolves it.
+    /// Whether to report the problem even if the host's own settings are unknown. That is so if it assumes no default,
+    /// or one that few hosts change.
     pub(crate) fn is_likely(&self) -> bool {
         self.assumed.is_none_or(|name| [listeners::REUSE_PORT, listeners::HTTP].contains(&name))
     }
@@ -120,7 +121,7 @@ impl SettingProblem {
         Self { effect, mistake, assumed: None }
     }
 
-    /// Records the first of these settings that is absent.
+    /// Records the first absent setting among `names` as the default that this problem assumes.
     fn assuming_defaults(self, settings: &MemberSettings, names: &[&'static str]) -> Self {
         let assumed = names.iter().copied().find(|name| !settings.values.contains_key(*name));
         Self { assumed, ..self }

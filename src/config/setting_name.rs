@@ -29,7 +29,7 @@ impl Key {
     pub(crate) const PEER_URLS: Self = Self::named("ETCD_INITIAL_ADVERTISE_PEER_URLS");
     pub(crate) const LISTEN_PEER_URLS: Self = Self::named("ETCD_LISTEN_PEER_URLS");
     pub(crate) const LISTEN_CLIENT_URLS: Self = Self::named("ETCD_LISTEN_CLIENT_URLS");
-    /// The image of a static pod.
+    /// The image of a static pod or a container.
     pub(crate) const IMAGE: Self = Self::named("image");
     /// How often the startup probe of a static pod may fail.
     pub(crate) const STARTUP_FAILURES: Self = Self::named("startupProbe.failureThreshold");
@@ -42,7 +42,7 @@ impl Key {
         Self(variable.to_owned().into())
     }
 
-    /// The key of a flag without its dashes: `data-dir`.
+    /// Converts a flag without its leading dashes, such as `data-dir`, to the name of its setting.
     pub(crate) fn from_flag(flag: &str) -> Self {
         Self(format!("ETCD_{}", flag.to_uppercase().replace('-', "_")).into())
     }
@@ -51,7 +51,7 @@ impl Key {
         &self.0
     }
 
-    /// The flag without its dashes. `None`: the setting can only be a variable.
+    /// Returns the flag without its leading dashes, or `None` if the setting has no flag.
     pub(crate) fn flag(&self) -> Option<String> {
         let name = self.0.strip_prefix("ETCD_")?;
         let has_flag = name.starts_with(|c: char| c.is_ascii_uppercase())
@@ -66,6 +66,7 @@ impl Key {
         if one == other || one.is_empty() || other.is_empty() {
             return one == other;
         }
+
         match self.flag_type() {
             Some(FlagType::Boolean) => means_same(one, other, flag_types::boolean),
             Some(FlagType::Number) => means_same(one, other, flag_types::number),
@@ -87,7 +88,7 @@ impl Key {
         flag_types::boolean(value) == Some(true)
     }
 
-    /// The number that Go reads in this value, which may be `0x100` or `1_000`, unless it is negative.
+    /// Parses a number as Go does, including `0x100` and `1_000`. Returns `None` if it is invalid or negative.
     pub(crate) fn number(value: &str) -> Option<u64> {
         flag_types::number(value)?.try_into().ok()
     }
@@ -97,7 +98,7 @@ impl Key {
         self.flag_type().is_some()
     }
 
-    /// `None`: no known release of etcd has this flag.
+    /// Returns the type of the setting's flag, or `None` if no known release of etcd has the flag.
     pub(super) fn flag_type(&self) -> Option<FlagType> {
         FlagType::of_flag(&self.flag()?)
     }

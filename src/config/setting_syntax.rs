@@ -46,23 +46,23 @@ pub(crate) enum Syntax {
     QuadletImage,
     /// `TAG=v3.6.0`, where the image is `etcd:${TAG}`.
     ImageTag {
-        /// The variable.
+        /// The name of the variable that holds the tag.
         name: String,
-        /// The part of the image before it.
+        /// The part of the image before the variable.
         prefix: String,
         /// How the variable is set.
         syntax: Box<Self>,
     },
     /// `NAME=m1`, where `ExecStart=` has `--name=${NAME}`.
     Variable {
-        /// The variable.
+        /// The name of the variable that holds the value.
         name: String,
         /// How the variable is set.
         syntax: Box<Self>,
     },
     /// `DAEMON_ARGS=--name=m1`, where `ExecStart=` has `$DAEMON_ARGS`.
     FlagInVariable {
-        /// The variable.
+        /// The name of the variable that holds the flags.
         name: String,
         /// How the variable is set.
         syntax: Box<Self>,
@@ -90,13 +90,14 @@ impl Place {
 }
 
 impl Syntax {
-    /// The setting on one line, as a person would write it in this syntax.
+    /// Formats a setting on one line, as a person would write it in this syntax.
     pub(crate) fn line(&self, key: &Key, value: &str) -> String {
         let in_unit = |text: &str| {
             Quoting::UnitWord.word(Quote::None, &Quoting::Specifiers.word(Quote::None, text))
         };
         let unexpanded = Quoting::Variables.word(Quote::None, value);
         let flag = key.flag().map_or_else(|| key.to_string(), |flag| format!("--{flag}"));
+
         match self {
             Self::EnvironmentFile => {
                 format!("{key}={}", Quoting::FileValue.word(Quote::None, value))
@@ -139,7 +140,7 @@ impl Syntax {
         }
     }
 
-    /// The variable that `ExecStart=` takes the setting from.
+    /// Returns the variable that `ExecStart=` takes the setting from.
     pub(super) fn variable(&self) -> Option<&str> {
         match self {
             Self::Variable { name, .. }

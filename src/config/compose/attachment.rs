@@ -1,4 +1,4 @@
-//! One thing that a service mounts.
+//! Parses the mounts of a compose service.
 
 use serde_json::Value;
 
@@ -23,6 +23,7 @@ impl Attachment {
                 }
             }
         };
+
         let is_bind = text_of(item, "type").as_deref() == Some("bind")
             || source.as_ref().is_some_and(|source| source.starts_with(['.', '/', '~']));
         let folder = if field == "secrets" { "/run/secrets" } else { "/" };

@@ -10,14 +10,14 @@ use crate::config::text::lines;
 /// A word of a command that is written as one string.
 pub(super) struct Word {
     pub text: String,
-    /// Its place in the string, with its quotes.
+    /// The word's byte range in the string, including its quotes.
     pub at: Range<usize>,
-    /// It has an open quote, or an operator of the shell, at which compose fails or drops the rest.
+    /// Whether the word has an unclosed quote or a shell operator, at which Compose fails or drops the rest.
     pub is_doubtful: bool,
 }
 
 impl Definition {
-    /// The words of `entrypoint` or `command`.
+    /// Returns the words of `entrypoint` or `command`.
     pub(super) fn words(&self, field: &str) -> Vec<String> {
         match self.get(field).as_str() {
             Some(line) => split(line).into_iter().map(|word| word.text).collect(),
@@ -38,6 +38,7 @@ impl Definition {
         let Some(program) = words.first().filter(|word| !word.starts_with(['-', '$'])) else {
             return self.has_etcd_image();
         };
+
         let is_script = |word: &&str| word.contains(".sh") || word.contains("entrypoint");
         match Program::named(program) {
             Program::Etcd => !words.get(1).is_some_and(|word| is_proxy(word)),
@@ -47,20 +48,21 @@ impl Definition {
         }
     }
 
-    /// If the image is unknown, the name of the service stands in for it.
+    /// Whether the service's image is etcd. If the image is unknown, the service name is checked instead.
     fn has_etcd_image(&self) -> bool {
         let image = self.get("image").as_str().map(image_name);
         is_etcd_image(image.filter(|name| !name.contains('$')).unwrap_or(&self.name))
     }
 }
 
-/// Splits as compose does: with the quotes of a shell, but without its comments and continued lines.
+/// Splits a command into words as Compose does: with shell quoting, but without comments or line continuations.
 pub(super) fn split(line: &str) -> Vec<Word> {
     let mut words = Vec::new();
     let mut chars = line.char_indices().peekable();
     loop {
         while chars.next_if(|&(_, c)| lines::is_space(c)).is_some() {}
         let Some(&(start, _)) = chars.peek() else { return words };
+
         let (mut text, mut quote, mut has_operator) = (String::new(), None, false);
         while let Some((_, c)) = chars.next_if(|&(_, c)| quote.is_some() || !lines::is_space(c)) {
             match (c, quote) {
@@ -73,12 +75,13 @@ pub(super) fn split(line: &str) -> Vec<Word> {
                 }
             }
         }
+
         let at = start..chars.peek().map_or(line.len(), |&(end, _)| end);
         words.push(Word { text, at, is_doubtful: has_operator || quote.is_some() });
     }
 }
 
-/// Whether a wrapper's words have etcd as a program. In a compose file, `etcd` is often the name of a host.
+/// Whether a wrapper's command line runs etcd. The word alone is not enough, because `etcd` is often a host name.
 fn starts_etcd(words: &[&str]) -> bool {
     words.iter().zip(words.iter().skip(1)).enumerate().any(|(index, (before, word))| {
         let has_flag = words.get(index + 2).is_some_and(|next| next.starts_with(['-', '$']));

@@ -1,4 +1,4 @@
-//! What a service says about its container: its mounts and its ports.
+//! Reads the container options of a compose service, such as its mounts and ports.
 
 use std::ops::RangeInclusive;
 
@@ -9,17 +9,17 @@ use crate::config::compose::model::{Definition, Model};
 use crate::config::compose::values::{items, mapping, path_in, text, text_of};
 use crate::config::{ContainerSpec, Engine, Mount, Volume};
 
-/// What a service gives its container, and Docker can change while that container runs.
+/// The options of a service's container that Docker can change while the container runs.
 #[derive(Clone, Debug)]
 pub(crate) struct Surroundings {
     pub networks: Vec<String>,
     pub restart_policy: String,
-    /// Whether its memory or its CPU is limited.
+    /// Whether the service may limit the container's memory or CPU.
     pub has_limits: bool,
 }
 
 impl Definition {
-    /// A mount that is not understood is left out, and the reason is added to `unknown`.
+    /// Describes the service's container. An unsupported mount is left out, and the reason is added to `unknown`.
     pub(super) fn container(
         &self,
         model: &Model,
@@ -45,6 +45,7 @@ impl Definition {
                 })
                 .collect(),
         };
+
         for field in ["volumes", "tmpfs", "secrets", "configs"] {
             for item in items(self.get(field)) {
                 unknown.extend(attach(&mut container, model, field, item).err());
@@ -69,6 +70,7 @@ impl Definition {
         let is_limit = |field: &String| {
             field.starts_with("mem") || field.starts_with("cpu") || field == "deploy"
         };
+
         Surroundings {
             networks: self
                 .names_in("networks")
@@ -84,6 +86,7 @@ impl Definition {
     }
 }
 
+/// Adds one item of `volumes`, `tmpfs`, `secrets` or `configs` to `spec`, as a bind mount or a volume.
 fn attach(
     spec: &mut ContainerSpec,
     model: &Model,
@@ -94,6 +97,7 @@ fn attach(
     if item.pointer("/volume/subpath").is_some() {
         return Err("mounts a volume with `subpath`");
     }
+
     let (path, name) = match source {
         Some(source) if !is_bind => {
             let declared = model
@@ -108,6 +112,7 @@ fn attach(
         }
         path => (path, None),
     };
+
     match path {
         Some(path) if path.starts_with('~') => {
             return Err("mounts a path below `~`, which depends on who runs compose");
@@ -121,6 +126,7 @@ fn attach(
     Ok(())
 }
 
+/// Returns Docker's name for a declared volume or network, which is `PROJECT_KEY` by default.
 fn engine_name(project: &str, key: String, declared: &Value) -> String {
     let external = declared.get("external").filter(|value| text(value).as_deref() != Some("false"));
     text_of(declared, "name").unwrap_or_else(|| match external {
@@ -129,12 +135,13 @@ fn engine_name(project: &str, key: String, declared: &Value) -> String {
     })
 }
 
-/// The host's TCP ports in `[ADDRESS:]HOST:CONTAINER`. `None`: the engine picks one.
+/// Returns the host's TCP ports in `[ADDRESS:]HOST:CONTAINER`, or `None` if the item publishes no fixed TCP port.
 fn published(item: &Value) -> Option<RangeInclusive<u16>> {
     let is_udp = item.as_str().is_some_and(|short| short.ends_with("/udp"));
     if is_udp || text_of(item, "protocol").is_some_and(|protocol| protocol != "tcp") {
         return None;
     }
+
     let ports = match item.as_str() {
         Some(short) => short.rsplit(':').nth(1)?.to_owned(),
         None => text_of(item, "published")?,

@@ -18,7 +18,7 @@ use crate::config::{
     File, FileEdit, Files, Key, MAX_STEPS, NotUnderstood, Syntax, Write, verify_faults,
 };
 
-/// A service in one compose file. Each method returns the new text of the file.
+/// Edits one service in one compose file. Each edit returns the new text of the file.
 struct Editor<'a> {
     document: &'a YamlDocument<'a>,
     node: &'a Node,
@@ -34,7 +34,7 @@ enum Change {
 }
 
 impl ComposeProject {
-    /// The edits that write these settings of one service, and change nothing that another service gets.
+    /// Returns the file edits that write these settings to one service. Fails if they would affect another service.
     pub(crate) fn edit(
         &self,
         name: &str,
@@ -45,6 +45,7 @@ impl ComposeProject {
             let model = Model::read(self, disk)?;
             Etcd::read(&model, model.service(name)?, disk).map(|etcd| (model, etcd))
         };
+
         let mut disk = DiskOverlay::new(files);
         let (old_model, before) = read(&disk)?;
         for write in writes {
@@ -74,7 +75,7 @@ impl ComposeProject {
     }
 }
 
-/// Fails if an edit has reached beyond the settings of one service: through an anchor, or a shared file.
+/// Fails if an edit changed more than one service's settings, for example through a YAML anchor or a shared file.
 fn verify_the_rest(
     name: &str,
     before: &Model,
@@ -101,6 +102,7 @@ fn verify_the_rest(
             return Err(edited.refusal(&why));
         }
     }
+
     let is_kept = |(field, value): (&String, &Value)| {
         ["command", "entrypoint", "environment", "image"].contains(&field.as_str())
             || edited.get(field) == value
@@ -113,11 +115,12 @@ fn verify_the_rest(
     Ok(())
 }
 
-/// The file after one step of a write. `None`: the setting cannot be written there.
+/// Returns the file's text after the next edit for `write`, or `None` if the setting cannot be written there.
 fn changed(file: &File, model: &Model, name: &str, flags: &Flags, write: &Write) -> Option<String> {
     if write.place.syntax == Syntax::ComposeEnvFile {
         return env_file::set(file, write.key.as_str(), write.wanted());
     }
+
     let document = &parse(file).ok()?;
     let node = document.root.at(&["services", name]).filter(|node| !node.fields().is_empty())?;
     let service = model.services.get(name)?;
@@ -125,6 +128,7 @@ fn changed(file: &File, model: &Model, name: &str, flags: &Flags, write: &Write)
     if write.key == Key::IMAGE {
         return Some(document.set(node, &["image"], &escaped(write.wanted()?).into()));
     }
+
     match (flags.last(&write.key), write.wanted()) {
         (Some(flag), Some(value)) => {
             let (field, index) = service.locate(flag.last_index());
@@ -145,14 +149,15 @@ fn changed(file: &File, model: &Model, name: &str, flags: &Flags, write: &Write)
 }
 
 impl Editor<'_> {
-    /// The value of a field that comes from an anchor. The service gets its own copy before it is changed.
+    /// Returns the value of a field if it comes from a YAML anchor. The service gets its own copy before an edit.
     fn inherited(&self, field: &str) -> Option<Value> {
         let is_own =
             self.node.get(field).is_some_and(|own| !matches!(own.content, Content::Alias(_)));
         self.node.resolved().get(field).filter(|_| !is_own).cloned()
     }
 
-    /// An empty field stays if its removal would uncover an inherited one, or leave the service without any.
+    /// Clears a field by setting it to an empty list. `environment` is removed instead, unless that would uncover an
+    /// inherited value or leave the service without fields.
     fn emptied(&self, field: &str) -> String {
         if field == "environment" && self.node.get("<<").is_none() && self.node.fields().len() > 1 {
             return self.document.remove_field(self.node, field);
@@ -160,18 +165,21 @@ impl Editor<'_> {
         self.document.set(self.node, &[field], &json!([]))
     }
 
-    /// A value that comes from elsewhere is removed by an empty one, which etcd ignores.
+    /// Sets or removes a variable in `environment`. A variable that is defined elsewhere is overridden with an empty
+    /// value, which etcd ignores.
     fn set_variable(&self, name: &str, value: Option<&str>) -> Option<String> {
         const FIELD: &str = "environment";
         let Self { document, node, .. } = self;
         if let Some(copy) = self.inherited(FIELD) {
             return Some(document.set(node, &[FIELD], &mapping(&copy).into()));
         }
+
         let new = escaped(value.unwrap_or_default());
         let size = |own: &Node| own.items().len() + own.fields().len();
         let Some(own) = node.get(FIELD).filter(|own| size(own) > 0) else {
             return Some(document.set(node, &[FIELD], &json!({ name: new })));
         };
+
         let index =
             own.items().iter().rposition(|item| mapping(&item.resolved()).contains_key(name));
         let is_removal = value.is_none() && (index.is_some() || own.get(name).is_some());
@@ -191,6 +199,7 @@ impl Editor<'_> {
         if let Some(copy) = self.inherited(field) {
             return Some(document.set(node, &[field], &copy));
         }
+
         let own = node.get(field)?;
         let item = |word: &String| Value::from(escaped(word));
         Some(match change {
@@ -208,11 +217,13 @@ impl Editor<'_> {
         })
     }
 
-    /// Changes a command that is one string. It keeps its lines, unless the new words need other quotes of YAML.
+    /// Edits a command that is written as one string. Its line breaks are kept, unless the new words need
+    /// different YAML quoting.
     fn change_line(&self, field: &str, scalar: &Node, change: Change) -> Option<String> {
         let mut line = scalar.text()?.to_owned();
         let places = self.places_of_words(&line);
         let quoted = |word: &String| escaped(&Quoting::ShellWord.word(Quote::None, word));
+
         let (part, new) = match change {
             Change::Replace(index, word) => (places.get(index)?.clone(), quoted(&word)),
             Change::Remove(Range { start: 0, end }) => {
@@ -231,11 +242,13 @@ impl Editor<'_> {
             }
         };
         line = [line.get(..part.start)?, &new, line.get(part.end..)?].concat();
+
         let words = |line: &str| split(line).into_iter().map(|word| word.text).collect::<Vec<_>>();
         let words_in = |text: &str| {
             let document = YamlDocument::read_with_aliases(text).ok()?;
             document.root.at(&["services", &self.service.name, field])?.text().map(words)
         };
+
         let spliced = self
             .document
             .splice(scalar, part, &new)
@@ -246,7 +259,7 @@ impl Editor<'_> {
         )
     }
 
-    /// Where each word of the expanded line is written. A variable may give several words, or none.
+    /// Returns, for each word after interpolation, its range in `line`. A variable may yield several words, or none.
     fn places_of_words(&self, line: &str) -> Vec<Range<usize>> {
         let mut places = Vec::new();
         let mut open = None;
@@ -254,7 +267,7 @@ impl Editor<'_> {
             let at = open.take().unwrap_or(word.at.start)..word.at.end;
             match self.variables.expand(line.get(at.clone()).unwrap_or_default()) {
                 Ok(expanded) => places.extend(split(&expanded).iter().map(|_| at.clone())),
-                // `${NAME:?a message}` goes on in the next word.
+                // `${NAME:?a message}` continues in the next word.
                 Err(_) => open = Some(at.start),
             }
         }

@@ -7,12 +7,13 @@ use crate::config::text::lines::{self, BLANKS};
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::{File, NotUnderstood};
 
+/// One variable in a Compose environment file.
 pub(super) struct Entry {
     pub name: String,
     /// The value before interpolation.
     template: String,
     quote: Quote,
-    /// Where the value is, with its quotes. `None`: the name stands alone.
+    /// The byte range of the value, including its quotes. `None` if the line has only a name.
     at: Option<Range<usize>>,
     lines: Range<usize>,
 }
@@ -29,6 +30,7 @@ impl Entry {
         let after_name =
             rest.trim_start_matches(|c: char| c.is_alphanumeric() || "_.-[]".contains(c));
         let name = rest.strip_suffix(after_name).filter(|name| !name.is_empty())?.to_owned();
+
         let value = after_name.trim_start_matches(BLANKS).strip_prefix(['=', ':']);
         let value = value.map(|value| value.trim_start_matches(BLANKS));
         let quote =
@@ -37,6 +39,7 @@ impl Entry {
             Some(value) => unquoted(value, quote)?,
             None => (format!("${{{name}}}"), after_name),
         };
+
         let at = value.map(|value| offset(value)..offset(rest));
         let lines = start..offset(rest) + first_line(rest).len();
         is_blank(first_line(rest)).then_some(Self { name, template, quote, at, lines })
@@ -53,6 +56,7 @@ pub(super) fn entries(file: &File) -> Result<Vec<Entry>, NotUnderstood> {
             start += first_line(rest).len();
             continue;
         }
+
         let why = || format!("line {} is not of the form `NAME=value`", before.split('\n').count());
         let entry =
             Entry::read(text, start).ok_or_else(|| NotUnderstood::new(&file.path, why()))?;
@@ -62,7 +66,8 @@ pub(super) fn entries(file: &File) -> Result<Vec<Entry>, NotUnderstood> {
     Ok(entries)
 }
 
-/// The text after one step of a write. A value that another file gives is removed by an empty one.
+/// Returns the file's text after one edit that sets or removes a variable. A variable that another file defines is
+/// overridden with an empty value.
 pub(super) fn set(file: &File, name: &str, value: Option<&str>) -> Option<String> {
     let mut text = file.text.clone()?;
     match (entries(file).ok()?.into_iter().rfind(|entry| entry.name == name), value) {
@@ -79,7 +84,7 @@ pub(super) fn set(file: &File, name: &str, value: Option<&str>) -> Option<String
     Some(text)
 }
 
-/// A value in the quotes `like`, unless it needs others.
+/// Quotes a value in the style `like`, unless the value needs different quotes.
 pub(in crate::config) fn quoted(like: Quote, value: &str) -> String {
     let quote = if value.contains(['\\', '\n', '\r']) { Quote::Double } else { like };
     let word = Quoting::FileValue.word(quote, value);
@@ -87,12 +92,13 @@ pub(in crate::config) fn quoted(like: Quote, value: &str) -> String {
     word.replace("\\`", "`").replace('\n', "\\n").replace('\r', "\\r")
 }
 
-/// The value at the start of a text, ready for interpolation, and what follows it.
+/// Parses the value at the start of `text`. Returns the value, ready for interpolation, and the remaining text.
 fn unquoted(text: &str, quote: Quote) -> Option<(String, &str)> {
     if quote == Quote::None {
         let value = first_line(text).split(" #").next()?.trim_end();
         return Some((value.to_owned(), text.strip_prefix(value)?));
     }
+
     let mut chars = text.chars();
     let mark = chars.next()?;
     let mut value = String::new();
@@ -112,6 +118,7 @@ fn unquoted(text: &str, quote: Quote) -> Option<(String, &str)> {
             c => value.push(c),
         }
     }
+
     Some((if quote == Quote::Single { escaped(&value) } else { value }, chars.as_str()))
 }
 

@@ -1,11 +1,11 @@
-//! `$NAME`, `${NAME}` and `${NAME:-default}` in the files of a compose project.
+//! Expands `$NAME`, `${NAME}` and `${NAME:-default}` in the files of a compose project.
 
 use std::collections::BTreeMap;
 
 use crate::config::text::quoting::{Quote, Quoting};
 
 const MALFORMED: &str = "has a `${` that is not a valid reference to a variable";
-/// The limit for references within defaults.
+/// The nesting limit for references inside default values.
 const MAX_DEPTH: usize = 16;
 
 /// Each variable's value, or why it is unknown. The reason continues "the service `etcd` ...".
@@ -13,12 +13,13 @@ const MAX_DEPTH: usize = 16;
 pub(super) struct Variables(pub BTreeMap<String, Result<String, String>>);
 
 impl Variables {
-    /// A value that is known and not empty.
+    /// Returns a variable's value, if it is known and not empty.
     pub(super) fn value(&self, name: &str) -> Option<&str> {
         self.0.get(name)?.as_deref().ok().filter(|value| !value.is_empty())
     }
 
-    /// Compose takes an unset variable as empty. Here it is an error, since the user's shell may have had it.
+    /// Returns a variable's value, or an error if it is unset. Compose would use an empty value, but the user's shell
+    /// may have set the variable.
     pub(super) fn required(&self, name: &str) -> Result<String, String> {
         self.0.get(name).cloned().unwrap_or_else(|| Err(unset(name)))
     }
@@ -44,6 +45,7 @@ impl Variables {
         Ok(expanded + rest)
     }
 
+    /// Expands the inside of `${...}`, including the operators `-`, `+` and `?`.
     fn in_braces(&self, reference: &str) -> Result<String, String> {
         let (name, rest) = split_name(reference);
         let value = self.0.get(name).cloned().transpose()?;
@@ -60,7 +62,7 @@ impl Variables {
     }
 }
 
-/// The text that expands to this value.
+/// Doubles each `$`, so that interpolation yields `value` unchanged.
 pub(super) fn escaped(value: &str) -> String {
     Quoting::Variables.word(Quote::None, value)
 }
@@ -69,8 +71,9 @@ pub(super) fn refers_to(text: &str, name: &str) -> bool {
     text.split('$').skip(1).any(|after| split_name(after.trim_start_matches('{')).0 == name)
 }
 
+/// Builds the error message for an unset variable.
 fn unset(name: &str) -> String {
-    // Anything else may be the rest of a password with a `$` in it.
+    // Do not print a name with lowercase letters: it may be the rest of a password that contains `$`.
     let is_usual = !name.contains(|c: char| c.is_ascii_lowercase());
     let variable =
         if is_usual { format!("the variable `{name}`") } else { "a variable".to_owned() };

@@ -12,7 +12,7 @@ use crate::config::disk_overlay::DiskOverlay;
 use crate::config::text::yaml::YamlDocument;
 use crate::config::{File, NotUnderstood, Place, Setting, Syntax};
 
-/// The sections at the top of a file that declare what services refer to by name.
+/// The top-level sections of a compose file, which declare the resources that services refer to by name.
 pub(super) const SECTIONS: [&str; 4] = ["configs", "networks", "secrets", "volumes"];
 
 pub(super) struct Model<'p> {
@@ -24,7 +24,7 @@ pub(super) struct Model<'p> {
     pub shared: Map<String, Value>,
 }
 
-/// A service, whether or not it runs etcd.
+/// The merged definition of a compose service, whether or not it runs etcd.
 #[derive(Default)]
 pub(super) struct Definition {
     pub name: String,
@@ -32,7 +32,7 @@ pub(super) struct Definition {
     /// The variables of the container, from `env_file` and `environment`.
     pub environment: BTreeMap<String, Setting>,
     pub env_files: Vec<File>,
-    /// Why this may not be what compose makes of the service.
+    /// The reasons why Compose may read the service differently, such as an unknown variable.
     pub doubts: Vec<NotUnderstood>,
     /// The first file that has the service.
     file: String,
@@ -45,7 +45,7 @@ impl<'p> Model<'p> {
         project: &'p ComposeProject,
         disk: &DiskOverlay,
     ) -> Result<Self, NotUnderstood> {
-        // All files are asked for before a missing one ends the reading.
+        // Request every file before failing on a missing one, so that they are fetched together.
         let files: Vec<_> = project.files.iter().map(|path| required(disk, path)).collect();
         let mut variables = project.variables(disk)?;
         variables.0.insert(PROJECT_NAME.to_owned(), Ok(project.name.clone()));
@@ -56,6 +56,7 @@ impl<'p> Model<'p> {
             services: BTreeMap::new(),
             shared: Map::new(),
         };
+
         let mut roots = Vec::new();
         for file in files {
             let file = file?;
@@ -64,6 +65,7 @@ impl<'p> Model<'p> {
             model.files.push(file);
             roots.push(root);
         }
+
         for service in model.services.values_mut() {
             service.read_environment(&project.directory, &model.variables, disk);
             for root in &roots {
@@ -84,6 +86,7 @@ impl<'p> Model<'p> {
         self.shared.get(section)?.get(name)
     }
 
+    /// Merges one compose file into the project.
     fn add(&mut self, path: &str, root: &Value) -> Result<(), NotUnderstood> {
         if root.get("include").is_some() {
             return Err(NotUnderstood::new(
@@ -91,12 +94,14 @@ impl<'p> Model<'p> {
                 "it has `include`, which etcdplan does not follow",
             ));
         }
+
         for name in SECTIONS.into_iter().chain(["name"]) {
             if let Some(value) = root.get(name) {
                 let value = interpolated(value, &self.variables, &mut Vec::new());
                 merge(self.shared.entry(name).or_insert(Value::Null), value);
             }
         }
+
         for (name, fields) in root.get("services").map(mapping).unwrap_or_default() {
             let new =
                 Definition { name: name.clone(), file: path.to_owned(), ..Definition::default() };
@@ -114,7 +119,7 @@ impl Definition {
         self.fields.get(field).unwrap_or(&Value::Null)
     }
 
-    /// The file in which a field takes effect.
+    /// Returns the last file that sets a field, or else the first file that has the service.
     pub(super) fn file_of(&self, field: &str) -> &str {
         self.origins.get(field).unwrap_or(&self.file)
     }
@@ -123,7 +128,7 @@ impl Definition {
         NotUnderstood::new(&self.file, format!("the service `{}` {predicate}", self.name))
     }
 
-    /// The names in one of the [`SECTIONS`] that the service may refer to.
+    /// Returns the names in one of the [`SECTIONS`] that the service may refer to.
     pub(super) fn names_in(&self, section: &str) -> Vec<String> {
         let value = self.get(section);
         match section {
@@ -142,16 +147,19 @@ impl Definition {
         self.doubts.push(NotUnderstood::new(file, self.refusal(predicate).why));
     }
 
+    /// Interpolates one field of the file at `path`, and merges it into the service by Compose's rules.
     fn add(&mut self, path: &str, field: String, value: &Value, variables: &Variables) {
         let mut unknown = Vec::new();
         let mut value = interpolated(value, variables, &mut unknown);
         for why in unknown {
             self.doubt(path, &format!("{why} (in `{field}`)"));
         }
+
         if field == "environment" {
             let origin = |name| (format!("environment.{name}"), path.to_owned());
             self.origins.extend(mapping(&value).keys().map(origin));
         }
+
         let old = self.fields.entry(&field).or_insert(Value::Null);
         match field.as_str() {
             "command" | "entrypoint" => *old = Value::Null,
@@ -168,10 +176,12 @@ impl Definition {
             }
             _ => {}
         }
+
         merge(old, value);
         self.origins.insert(field, path.to_owned());
     }
 
+    /// Collects the container's variables from `env_file`, and then from `environment`, which overrides them.
     fn read_environment(&mut self, directory: &str, variables: &Variables, disk: &DiskOverlay) {
         let mut outer = variables.clone();
         // Compose may resolve a reference in an `env_file` with the value in `environment`.
@@ -179,6 +189,7 @@ impl Definition {
             let why = format!("sets `{name}` in `environment`, and refers to it in an `env_file`");
             outer.0.entry(name).or_insert(Err(why));
         }
+
         let mut known = outer.clone();
         for item in items(&self.get("env_file").clone()) {
             let path =
@@ -186,10 +197,12 @@ impl Definition {
             if item.get("format").is_some() {
                 self.doubts.push(self.refusal("has an `env_file` with a `format`"));
             }
+
             let file = required(disk, &path);
             if file.is_err() && text_of(item, "required").as_deref() == Some("false") {
                 continue;
             }
+
             let entries = file.clone().and_then(|file| env_file::entries(&file));
             self.env_files.extend(file);
             self.doubts.extend(entries.as_ref().err().cloned());
@@ -202,6 +215,7 @@ impl Definition {
                 self.set(entry.name, value, Place::new(&path, Syntax::ComposeEnvFile));
             }
         }
+
         for (name, value) in mapping(self.get("environment")) {
             let value = text(&value).map_or_else(|| variables.required(&name), Ok);
             let place =
@@ -219,7 +233,8 @@ impl Definition {
         }
     }
 
-    /// An unknown variable in a volume or a network concerns only the services that use it.
+    /// Records unknown variables in the volumes, networks, secrets and configs that this service uses. Declarations
+    /// that it does not use cannot affect it.
     fn check_declarations(&mut self, root: &Value, variables: &Variables) {
         for section in SECTIONS {
             let mut unknown = Vec::new();
@@ -246,7 +261,8 @@ pub(super) fn parse(file: &File) -> Result<YamlDocument<'_>, NotUnderstood> {
         .map_err(|error| NotUnderstood::new(&file.path, error.why()))
 }
 
-/// A string that cannot be expanded stays as it is written, and the reason is added to `unknown`.
+/// Expands the variables in every string. A string that cannot be expanded is kept, and the reason is
+/// added to `unknown`.
 fn interpolated(value: &Value, variables: &Variables, unknown: &mut Vec<String>) -> Value {
     map_strings(value, &mut |text| {
         variables.expand(text).unwrap_or_else(|why| {

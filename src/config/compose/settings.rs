@@ -12,6 +12,7 @@ use crate::config::flags::Flags;
 use crate::config::program_names::is_etcd;
 use crate::config::{Key, Mount, NotUnderstood, Place, Setting, Stored, Syntax};
 
+/// etcd's settings in a compose service, and the reasons why etcd would not start.
 pub(super) struct Etcd {
     pub flags: Flags,
     pub config: Option<ConfigFile>,
@@ -28,11 +29,13 @@ impl Etcd {
         if let Some(doubt) = service.doubts.first() {
             return Err(doubt.clone());
         }
+
         let mut unknown = Vec::new();
         let container = service.container(model, &mut unknown);
         if let Some(why) = unsupported(service).as_deref().or(unknown.first().copied()) {
             return Err(service.refusal(why));
         }
+
         let flags = Flags::parse(
             &service.command_line().split_off(usize::from(service.program().is_some())),
         );
@@ -46,6 +49,7 @@ impl Etcd {
             faults.extend(conflicts.into_values().map(fault));
             return Ok(Self { flags, config: None, stored, faults });
         };
+
         let path = path_in(service.get("working_dir").as_str().unwrap_or("/"), &path);
         let path = Mount::on_host(&container.mounts, &path).ok_or_else(|| {
             service.refusal("does not mount etcd's configuration file from the host")
@@ -58,7 +62,7 @@ impl Etcd {
 }
 
 impl Definition {
-    /// The field that has an argument of etcd, and its index among the words of that field.
+    /// Maps the index of an etcd argument to its field, `entrypoint` or `command`, and its index in that field.
     pub(super) fn locate(&self, argument: usize) -> (&'static str, usize) {
         let index = argument + usize::from(self.program().is_some());
         match index.checked_sub(self.words("entrypoint").len()) {
@@ -67,17 +71,18 @@ impl Definition {
         }
     }
 
-    /// The field that takes a new flag. `None`: a flag would replace the image's own command.
+    /// Returns the field that takes a new flag, or `None` if a flag would replace the image's own command.
     pub(super) fn field_for_flags(&self) -> Option<&'static str> {
         ["command", "entrypoint"].into_iter().find(|field| !self.words(field).is_empty())
     }
 
-    /// `None`: the image decides.
+    /// Returns the program that the service names, or `None` if it uses the image's default.
     fn program(&self) -> Option<String> {
         self.command_line().into_iter().next().filter(|word| !word.starts_with('-'))
     }
 }
 
+/// Returns the reason why etcdplan cannot manage this service, if there is one.
 fn unsupported(service: &Definition) -> Option<String> {
     if let Some(field) =
         ["extends", "volumes_from"].iter().find(|field| !service.get(field).is_null())
@@ -88,6 +93,7 @@ fn unsupported(service: &Definition) -> Option<String> {
         let program = program.split([' ', '=']).next().unwrap_or_default();
         return Some(format!("starts etcd through `{}`", file_name(program)));
     }
+
     let replicas = text(service.get("scale")).or(text_of(service.get("deploy"), "replicas"));
     let lines =
         ["entrypoint", "command"].into_iter().filter_map(|field| service.get(field).as_str());
@@ -105,6 +111,7 @@ fn unsupported(service: &Definition) -> Option<String> {
     Some(why.to_owned())
 }
 
+/// Collects the settings from the service's variables, flags and image, and chooses where new ones are written.
 fn stored(model: &Model, service: &Definition, flags: &Flags) -> Stored {
     let in_service = Place::new(service.file_of("environment"), Syntax::ComposeVariable);
     let mut settings = BTreeMap::new();
@@ -114,6 +121,7 @@ fn stored(model: &Model, service: &Definition, flags: &Flags) -> Stored {
         let place = if is_overridden { &in_service } else { &setting.place }.clone();
         settings.insert(Key::from_variable(name), Setting { place, ..setting.clone() });
     }
+
     // A new variable goes where most of etcd's variables are.
     let places: Vec<_> =
         settings.iter().filter(|(key, _)| key.is_known()).map(|(_, set)| &set.place).collect();
@@ -122,6 +130,7 @@ fn stored(model: &Model, service: &Definition, flags: &Flags) -> Stored {
         .copied()
         .max_by_key(|&place| places.iter().filter(|&&other| other == place).count());
     let for_variables = usual.unwrap_or(&in_service).clone();
+
     let place_of = |field: &str| Place::new(service.file_of(field), Syntax::Compose);
     let mut for_flags = vec![for_variables.clone()];
     for_flags.extend(service.field_for_flags().map(place_of));

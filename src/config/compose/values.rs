@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 
 use crate::config::disk_overlay::{absolute, cleaned};
 
-/// A scalar as the container gets it.
+/// Converts a scalar to the string that the container gets.
 pub(super) fn text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
@@ -18,7 +18,7 @@ pub(super) fn text_of(mapping: &Value, name: &str) -> Option<String> {
     text(mapping.get(name)?)
 }
 
-/// A list, or a single item in its place.
+/// Returns the items of a list. A single value counts as a list of one, and null as an empty list.
 pub(super) fn items(value: &Value) -> &[Value] {
     match value {
         Value::Null => &[],
@@ -27,7 +27,7 @@ pub(super) fn items(value: &Value) -> &[Value] {
     }
 }
 
-/// A mapping, or a list of `NAME=VALUE` and `NAME` in its place.
+/// Returns the entries of a mapping, which may also be written as a list of `NAME=VALUE` and `NAME`.
 pub(super) fn mapping(value: &Value) -> Map<String, Value> {
     let entry = |item: String| match item.split_once('=') {
         Some((name, value)) => (name.to_owned(), value.into()),
@@ -39,7 +39,7 @@ pub(super) fn mapping(value: &Value) -> Map<String, Value> {
         .unwrap_or_else(|| items(value).iter().filter_map(text).map(entry).collect())
 }
 
-/// Changes each string that is not a key.
+/// Returns a copy of `value` with `change` applied to every string except the keys.
 pub(super) fn map_strings(value: &Value, change: &mut impl FnMut(&str) -> String) -> Value {
     match value {
         Value::String(text) => change(text).into(),
@@ -51,7 +51,7 @@ pub(super) fn map_strings(value: &Value, change: &mut impl FnMut(&str) -> String
     }
 }
 
-/// A path of a compose file, as an absolute one.
+/// Resolves a path from a compose file against `directory`, and normalizes it.
 pub(super) fn path_in(directory: &str, path: &str) -> String {
     cleaned(&absolute(directory, path))
 }

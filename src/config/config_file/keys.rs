@@ -6,7 +6,7 @@ use crate::config::Key;
 use crate::config::flag_types::{self, FlagType};
 use crate::config::text::yaml;
 
-/// The flags whose key is not their name.
+/// The flags whose key in the file differs from their name, each with its space-separated key path.
 pub(super) const PATHS: [(&str, &str); 25] = [
     ("auto-tls", "client-transport-security auto-tls"),
     ("cert-file", "client-transport-security cert-file"),
@@ -35,14 +35,14 @@ pub(super) const PATHS: [(&str, &str); 25] = [
     ("experimental-snapshot-catchup-entries", "experimental-snapshot-catch-up-entries"),
 ];
 
-/// The flags that have no key, or one that is not known here.
+/// The flags that have no key in the configuration file, or whose key etcdplan does not know.
 const WITHOUT_KEY: &str = "client-crl-file config-file discovery-cacert discovery-cert \
     discovery-insecure-skip-tls-verify discovery-insecure-transport discovery-keepalive-time \
     discovery-keepalive-timeout discovery-key discovery-password discovery-user \
     experimental-peer-skip-client-san-verification peer-crl-file raft-read-timeout \
     raft-write-timeout";
 
-/// A setting on one line, with the keys above it.
+/// Formats a setting as one line of YAML, including its parent keys.
 pub(in crate::config) fn line(key: &Key, value: &str) -> String {
     let flag = key.flag().unwrap_or_else(|| key.to_string());
     let path = path_of(&flag).unwrap_or_else(|| vec![&flag]);
@@ -51,18 +51,20 @@ pub(in crate::config) fn line(key: &Key, value: &str) -> String {
         Value::String(text) if path.len() == 1 || !text.contains(',') => yaml::string(&text),
         other => yaml::inline(&other),
     };
+
     let mut names = path.into_iter().rev();
     let inner = format!("{}: {value}", names.next().unwrap_or_default());
     names.fold(inner, |inner, name| format!("{name}: {{ {inner} }}"))
 }
 
+/// Returns the key path of a flag in the configuration file, or `None` if the flag has no key.
 pub(super) fn path_of(flag: &str) -> Option<Vec<&str>> {
     let path = PATHS.iter().find(|(name, _)| *name == flag).map_or(flag, |(_, path)| path);
     let has_key = !flag.is_empty() && !WITHOUT_KEY.split(' ').any(|name| name == flag);
     has_key.then(|| path.split(' ').collect())
 }
 
-/// The value of a flag as the file has it. `None`: the flag would refuse it too.
+/// Converts a flag's value to the type that the file requires. Returns `None` if it is invalid for the flag too.
 pub(super) fn typed(key: &Key, value: &str) -> Option<Value> {
     match key.flag_type().unwrap_or_else(|| FlagType::guessed(value)) {
         FlagType::Boolean => flag_types::boolean(value).map(Value::Bool),

@@ -10,10 +10,10 @@ use crate::config::{
     of_process,
 };
 
-/// What a container runs, as its engine has stored it.
+/// The image, command and variables of an existing container, as its engine stores them.
 #[derive(Clone)]
 pub(crate) struct ContainerCommand {
-    /// Stands in for the name of a file.
+    /// A label for the container, used wherever a file name is expected.
     pub owner: String,
     pub image: String,
     /// The program and its arguments.
@@ -22,7 +22,7 @@ pub(crate) struct ContainerCommand {
 }
 
 impl ContainerCommand {
-    /// Whether it runs a member, or an image of etcd through another program.
+    /// Whether the container may run an etcd server, judging by its program or image. Proxies and tools do not count.
     pub(crate) fn may_run_etcd(&self) -> bool {
         let image = image_name(&self.image);
         let is_no_server = |word: &String| {
@@ -61,6 +61,7 @@ impl ContainerCommand {
                 disk.write(config.edit(write)?, config.file.as_ref())?;
             }
         }
+
         self.stored(mounts, files)?.verify(&self.read(mounts, &disk)?.0, writes, &[])?;
         Ok(disk.into_edits())
     }
@@ -76,6 +77,7 @@ impl ContainerCommand {
                 format!("it runs `{}`, not etcd", self.program()),
             ));
         }
+
         let place = Place::new(&self.owner, Syntax::Engine);
         let setting =
             |(key, value)| (key, Setting { value, file: self.owner.clone(), place: place.clone() });
@@ -83,6 +85,7 @@ impl ContainerCommand {
         values.insert(Key::IMAGE, self.image.clone());
         let settings = values.into_iter().map(setting).collect();
         let mut stored = Stored { settings, for_flags: vec![place.clone()], for_variables: place };
+
         let Some(path) = stored.get(&Key::CONFIG_FILE) else { return Ok((stored, None)) };
         let outside = || NotUnderstood::new(&self.owner, "its configuration file is in no volume");
         let config = ConfigFile::read(&Mount::on_host(mounts, path).ok_or_else(outside)?, disk)?;

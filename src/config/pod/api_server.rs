@@ -12,7 +12,7 @@ pub(crate) struct ApiServerPod {
 }
 
 impl ApiServerPod {
-    /// `None`: the manifest runs something else.
+    /// Reads the API server's container from a manifest. Returns `None` if no such container is found.
     pub(crate) fn read(text: &str) -> Option<Self> {
         let document = YamlDocument::read_with_aliases(text).ok()?;
         let spec = document.root.get("spec")?;

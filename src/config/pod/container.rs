@@ -24,7 +24,7 @@ pub(super) struct Container<'d> {
 type Variables<'d> = BTreeMap<&'d str, Option<String>>;
 
 impl<'d> Container<'d> {
-    /// `None`: no container may run etcd.
+    /// Finds and reads the container that runs etcd, with its mounts. Returns `None` if no container appears to.
     pub(super) fn find(
         path: &str,
         document: &'d YamlDocument,
@@ -34,6 +34,7 @@ impl<'d> Container<'d> {
         let spec = root.get("spec").filter(|_| root.text_of("kind") == Some("Pod"))?;
         let mut containers = spec.list("containers").iter().filter(|node| may_run_etcd(node));
         let node = containers.next()?;
+
         let mounts = Mount::of_container(spec, node);
         let container = match containers.next() {
             Some(_) => Err(NotUnderstood::new(path, "several of its containers may run etcd")),
@@ -60,6 +61,7 @@ impl<'d> Container<'d> {
             faults.extend(conflicts.into_values().map(refusal));
             return Ok(Self { node, flags, config: None, stored, faults });
         };
+
         let config = absolute(node.text_of("workingDir").unwrap_or("/"), &config);
         let why = "etcd's configuration file is not in a `hostPath` volume";
         let config = Mount::on_host(mounts, &config).ok_or_else(|| refusal(why.to_owned()))?;
@@ -70,7 +72,7 @@ impl<'d> Container<'d> {
     }
 }
 
-/// The program and its arguments.
+/// Returns a container's program and arguments: `command`, followed by `args`.
 pub(super) fn command_line(container: &Node) -> impl Iterator<Item = &Node> {
     container.list("command").iter().chain(container.list("args"))
 }
@@ -83,6 +85,7 @@ fn may_run_etcd(container: &Node) -> bool {
     if words.iter().any(|word| program_names::is_proxy(word)) {
         return false;
     }
+
     match words.first().map(|word| Program::named(word)) {
         Some(Program::Etcd) => true,
         Some(Program::Tool) => false,
@@ -97,6 +100,7 @@ fn variables(container: &Node) -> Result<Variables<'_>, String> {
     if !container.list("envFrom").is_empty() {
         return Err("etcd's container has `envFrom`".to_owned());
     }
+
     let mut variables = Variables::new();
     for item in container.list("env") {
         let name = item.text_of("name").unwrap_or_default();
@@ -110,6 +114,7 @@ fn variables(container: &Node) -> Result<Variables<'_>, String> {
     Ok(variables)
 }
 
+/// Returns etcd's arguments with `$(NAME)` expanded. Fails unless the container runs etcd directly.
 fn arguments(container: &Node, variables: &Variables) -> Result<Vec<String>, String> {
     let mut words = command_line(container).map(|word| word.text().unwrap_or_default());
     let Some(program) = words.next().filter(|word| !word.starts_with('-')) else {
@@ -121,11 +126,12 @@ fn arguments(container: &Node, variables: &Variables) -> Result<Vec<String>, Str
     if !program_names::is_etcd(program) {
         return Err(format!("the container starts etcd through `{}`", file_name(program)));
     }
+
     let arguments: Option<_> = words.map(|word| expanded(word, variables)).collect();
     arguments.ok_or_else(|| "an argument of etcd depends on `valueFrom`".to_owned())
 }
 
-/// Substitutes `$(NAME)`, and leaves it unchanged if there is no such variable. `None`: a value is unknown.
+/// Substitutes `$(NAME)`, and leaves it unchanged if there is no such variable. Returns `None` if a value is unknown.
 fn expanded(text: &str, variables: &Variables) -> Option<String> {
     let mut expanded = String::new();
     let mut rest = text;
@@ -137,6 +143,7 @@ fn expanded(text: &str, variables: &Variables) -> Option<String> {
             rest = after.strip_prefix('$').unwrap_or(after);
             continue;
         };
+
         match variables.get(name) {
             Some(value) => expanded.push_str(value.as_ref()?),
             None => expanded.extend(["$(", name, ")"]),
@@ -146,12 +153,14 @@ fn expanded(text: &str, variables: &Variables) -> Option<String> {
     Some(expanded + rest)
 }
 
+/// Collects the container's settings, and chooses where new ones are written.
 fn stored(path: &str, container: &Node, variables: &Variables, flags: &Flags) -> Stored {
     let mut settings = BTreeMap::new();
     let mut add = |key: Key, value: &str, syntax: Syntax| {
         let (value, file) = (value.to_owned(), path.to_owned());
         settings.insert(key, Setting { value, file, place: Place::new(path, syntax) });
     };
+
     let mut of_etcd = 0;
     for (name, value) in variables {
         let key = Key::from_variable(name);
@@ -164,6 +173,7 @@ fn stored(path: &str, container: &Node, variables: &Variables, flags: &Flags) ->
             add(key, value, Syntax::ManifestVariable);
         }
     }
+
     for flag in &flags.all {
         add(flag.key.clone(), &flag.value, Syntax::Manifest);
     }

@@ -11,12 +11,12 @@ use crate::config::{
     FileEdit, Files, Key, MAX_STEPS, NotUnderstood, Pod, Syntax, Write, verify_faults,
 };
 
-/// kubeadm finds the members by this annotation.
+/// The path of the annotation that holds a member's client URLs. kubeadm finds the members by it.
 const CLIENT_URLS: [&str; 3] =
     ["metadata", "annotations", "kubeadm.kubernetes.io/etcd.advertise-client-urls"];
 
 impl Pod {
-    /// The edits that write these settings. The manifest comes last, and only if it changes.
+    /// Returns the edits that write these settings. The manifest comes last, and only if it changes.
     pub(crate) fn edit(
         path: &str,
         original: &str,
@@ -26,6 +26,7 @@ impl Pod {
         let mut disk = DiskOverlay::new(files);
         let document = parse(path, original)?;
         let before = container(path, &document, &disk)?;
+
         let mut text = original.to_owned();
         for write in writes {
             for step in 0..MAX_STEPS {
@@ -57,6 +58,7 @@ impl Pod {
         let carriers: Vec<_> = carriers.map(str::to_owned).collect();
         before.stored.verify(&after.stored, writes, &carriers)?;
         verify_faults(&before.faults, &after.faults)?;
+
         let manifest =
             (text != original).then(|| FileEdit { path: path.to_owned(), text: text.clone() });
         Ok(disk.into_edits().into_iter().chain(manifest).collect())
@@ -76,13 +78,14 @@ fn container<'d>(
     found.ok_or_else(|| NotUnderstood::new(path, "none of its containers runs etcd"))?.1
 }
 
+/// Returns the manifest with kubeadm's client URL annotation updated for `write`, if it needs an update.
 fn annotated(document: &YamlDocument, write: &Write) -> Option<String> {
     let urls = write.wanted().filter(|_| write.key == Key::ADVERTISE_CLIENT_URLS)?;
     let old = document.root.at(&CLIENT_URLS)?;
     (old.text() != Some(urls)).then(|| document.set(&document.root, &CLIENT_URLS, &urls.into()))
 }
 
-/// The manifest after one step of a write. `None`: a manifest cannot hold this setting.
+/// Returns the manifest after the next edit for `write`, or `None` if a manifest cannot hold this setting.
 fn changed(document: &YamlDocument, container: &Container, write: &Write) -> Option<String> {
     let Container { node, flags, .. } = container;
     if write.key == Key::IMAGE {
@@ -93,6 +96,7 @@ fn changed(document: &YamlDocument, container: &Container, write: &Write) -> Opt
         let probe = node.get("startupProbe")?;
         return Some(document.set(probe, &["failureThreshold"], &failures.into()));
     }
+
     let new = write.wanted().map(|value| Quoting::Variables.word(Quote::None, value));
     match (flags.last(&write.key), &write.place.syntax) {
         (Some(flag), _) => change_flag(document, node, flag, new),
@@ -117,6 +121,7 @@ fn change_flag(
     let in_command = container.list("command").len();
     let (items, offset) = if last < in_command { ("command", 0) } else { ("args", in_command) };
     let items = container.get(items)?;
+
     let Some(new) = new else {
         return Some(document.remove_items(items, first.checked_sub(offset)?..last - offset + 1));
     };

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::text::yaml::Node;
 
-/// A path of the host in a container.
+/// A host path that is mounted into a container.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Mount {
     /// The path on the host.
@@ -15,17 +15,17 @@ pub(crate) struct Mount {
 }
 
 impl Mount {
-    /// Where a container's path is on the host. `None`: it is in no volume.
+    /// Translates a container path to a host path. Returns `None` if no mount contains it.
     pub(crate) fn on_host(mounts: &[Self], path: &str) -> Option<String> {
         moved(mounts.iter().map(|mount| (&mount.container, &mount.host)), path)
     }
 
-    /// Where a host's path is in the container. `None`: it is in no volume.
+    /// Translates a host path to a container path. Returns `None` if no mount contains it.
     pub(crate) fn in_container(mounts: &[Self], path: &str) -> Option<String> {
         moved(mounts.iter().map(|mount| (&mount.host, &mount.container)), path)
     }
 
-    /// The `hostPath` volumes that a container mounts.
+    /// Returns the `hostPath` volumes that a container mounts.
     pub(super) fn of_container(spec: &Node, container: &Node) -> Vec<Self> {
         let read = |mount: &Node| {
             let mut volumes = spec.list("volumes").iter();
@@ -39,8 +39,7 @@ impl Mount {
     }
 }
 
-/// Translates a path with the pair whose first folder is its closest ancestor: replaces that folder with the
-/// second.
+/// Translates a path by replacing the prefix `from` with `to`, using the `(from, to)` pair with the longest match.
 fn moved<'a>(pairs: impl Iterator<Item = (&'a String, &'a String)>, path: &str) -> Option<String> {
     let below = |(from, to): (&String, &'a String)| {
         let rest = path.strip_prefix(from.trim_end_matches('/'))?;

@@ -6,7 +6,7 @@ use serde_yaml::Value;
 
 use crate::base::url::{Url, Urls};
 
-/// The URLs of the probes of etcd's container. A port may be named, and no host means the node's address.
+/// Returns the URLs of the probes of etcd's container. A port may be named, and no host means the node's address.
 pub(super) fn urls(manifest: &str) -> Urls {
     let pod: Value = serde_yaml::from_str(manifest).unwrap_or_default();
     let containers = pod.get("spec").and_then(|spec| spec.get("containers")?.as_sequence());
@@ -15,6 +15,7 @@ pub(super) fn urls(manifest: &str) -> Urls {
         containers.len() == 1 || container.get("name").is_some_and(|name| name == "etcd")
     };
     let Some(etcd) = containers.iter().find(is_etcd) else { return Urls::default() };
+
     let url = |probe: &str| {
         let request = etcd.get(probe)?.get("httpGet")?;
         let (port, text) = (request.get("port")?, |name| request.get(name).and_then(Value::as_str));
@@ -28,6 +29,7 @@ pub(super) fn urls(manifest: &str) -> Urls {
                 .on_host(text("host").unwrap_or("0.0.0.0")),
         )
     };
+
     let urls: BTreeSet<_> =
         ["livenessProbe", "readinessProbe", "startupProbe"].into_iter().filter_map(url).collect();
     urls.into_iter().collect()

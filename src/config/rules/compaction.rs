@@ -1,4 +1,4 @@
-//! What etcd makes of the retention of its auto-compaction (`parseCompactionRetention` in `embed/etcd.go`).
+//! Checks the auto-compaction retention as etcd parses it (`parseCompactionRetention` in `embed/etcd.go`).
 
 use super::SettingEffect::{EndlessRetention, Exits, Ignored, Risky};
 use super::{MemberSettings, SettingProblem};
@@ -8,7 +8,7 @@ use crate::config::flag_types;
 const MODE: &str = "ETCD_AUTO_COMPACTION_MODE";
 const RETENTION: &str = "ETCD_AUTO_COMPACTION_RETENTION";
 
-/// A retention outside these bounds is most likely meant for the other mode, or has the wrong unit.
+/// The longest plausible retention. One beyond this or the next two bounds probably has the wrong mode or unit.
 const MOST_SECONDS: u64 = 31 * 24 * 60 * 60;
 const MOST_REVISIONS: u64 = 100_000_000;
 const FEWEST_REVISIONS: u64 = 100;

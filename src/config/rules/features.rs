@@ -1,4 +1,4 @@
-//! Features that need another setting, or rule one out.
+//! Checks features that require another setting, or conflict with one.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ fn has_gate(settings: &MemberSettings, wanted: &str) -> bool {
         .is_some_and(|(_, value)| Key::is_true(value.trim()))
 }
 
-/// Checks what `setupLogRotation` in `embed/config_logging.go` requires.
+/// Checks that log rotation has one log file, as `setupLogRotation` in `embed/config_logging.go` requires.
 fn log_rotation(settings: &MemberSettings) -> Option<SettingProblem> {
     let outputs: BTreeSet<_> = settings.get(OUTPUTS).unwrap_or("default").split(',').collect();
     let files =
@@ -56,6 +56,7 @@ fn log_rotation(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(Exits, problem, remedy).assuming_defaults(settings, &[OUTPUTS]))
 }
 
+/// Checks that `default` is not combined with other log outputs.
 fn log_outputs(settings: &MemberSettings) -> Option<SettingProblem> {
     let outputs = BTreeSet::from_iter(settings.list(OUTPUTS));
     if outputs.len() < 2 || !outputs.contains(&"default") {
@@ -66,6 +67,7 @@ fn log_outputs(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(Exits, problem, "write `stderr` instead"))
 }
 
+/// Checks that JWT authentication has a key.
 fn jwt_key(settings: &MemberSettings) -> Option<SettingProblem> {
     let options = settings.list("ETCD_AUTH_TOKEN");
     let has_key =
@@ -78,6 +80,7 @@ fn jwt_key(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(Exits, "`ETCD_AUTH_TOKEN` has no key for `jwt`", remedy))
 }
 
+/// Checks that etcd 3.5 does not both enable and deprecate the v2 API.
 fn v2_api(settings: &MemberSettings) -> Option<SettingProblem> {
     let has_both_flags = settings.version?.minor == 5;
     let drops_v2 = settings.get("ETCD_V2_DEPRECATION")? != "not-yet";

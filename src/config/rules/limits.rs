@@ -1,4 +1,4 @@
-//! Limits that block writes. etcd validates none of them, and keeps serving reads.
+//! Checks for limits that block writes. etcd validates none of them, and keeps serving reads.
 
 use super::SettingEffect::{BlocksRequests, Risky};
 use super::{MemberSettings, SettingProblem};
@@ -6,19 +6,19 @@ use super::{MemberSettings, SettingProblem};
 /// The smallest encoded put: a one-byte key, no value, and the request id that etcd adds.
 const SMALLEST_WRITE_BYTES: u64 = 16;
 
-/// The progress record of any apply is larger than this, so a run with such a limit is certain to fail.
+/// A request limit at or below which a run is certain to fail, because every progress record is larger.
 const TOO_SMALL_FOR_RECORDS: u64 = 1024;
 
-/// etcd converts its limits to signed integers, so a larger one becomes negative.
+/// The largest usable limit. etcd converts its limits to signed integers, so a larger one becomes negative.
 const LARGEST_LIMIT: u64 = i64::MAX.unsigned_abs();
 
-/// What etcd adds to the request limit before that conversion (`grpcOverheadBytes`).
+/// The bytes that etcd adds to the request limit before converting it to a signed integer (`grpcOverheadBytes`).
 const GRPC_OVERHEAD_BYTES: u64 = 512 << 10;
 
-/// A size below this was probably meant in KiB, MiB or GiB.
+/// The size below which a value was probably meant in KiB, MiB or GiB.
 const SMALL_BYTES: u64 = 128 << 10;
 
-/// Ordinary clients can exceed a lower limit on operations or streams.
+/// The smallest reasonable limit on operations or streams. Ordinary clients can exceed a lower one.
 const SMALL_COUNT: u64 = 16;
 
 pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
@@ -26,7 +26,7 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     rules.iter().filter_map(|rule| rule(settings)).collect()
 }
 
-/// Checks the limit of `processInternalRaftRequestOnce` in `etcdserver/v3_server.go`.
+/// Checks the request size limit, which `processInternalRaftRequestOnce` in `etcdserver/v3_server.go` enforces.
 fn request_size(settings: &MemberSettings) -> Option<SettingProblem> {
     const NAME: &str = "ETCD_MAX_REQUEST_BYTES";
 
@@ -48,7 +48,7 @@ fn request_size(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(effect, problem, remedy))
 }
 
-/// Checks the limit of `checkTxnRequest` in `v3rpc/key.go`.
+/// Checks the limit on operations per transaction, which `checkTxnRequest` in `v3rpc/key.go` enforces.
 fn transaction_size(settings: &MemberSettings) -> Option<SettingProblem> {
     const NAME: &str = "ETCD_MAX_TXN_OPS";
 

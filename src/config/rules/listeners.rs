@@ -1,4 +1,4 @@
-//! Listeners that etcd cannot open. It opens them after validating its settings, so a trial start finds none of these.
+//! Finds listeners that etcd cannot open. It opens them after validating its settings, so a trial start misses these.
 
 use super::SettingEffect::{Exits, Risky};
 use super::{MemberSettings, SettingProblem};
@@ -77,7 +77,7 @@ fn port_clash(
     Some(SettingProblem::new(Exits, problem, remedy).assuming_defaults(settings, &[REUSE_PORT]))
 }
 
-/// The port that both URLs need. In Go, either wildcard address covers both IPv4 and IPv6.
+/// Returns the port that both URLs would bind, if they overlap. In Go, either wildcard covers both IPv4 and IPv6.
 fn shared_port(first: &Url, second: &Url) -> Option<u16> {
     let address = |url: &Url| match url.host() {
         "localhost" => "127.0.0.1".to_owned(),
@@ -90,7 +90,8 @@ fn shared_port(first: &Url, second: &Url) -> Option<u16> {
     first.port().filter(|port| *port != 0 && second.port() == Some(*port))
 }
 
-/// Checks an extra https listener, which uses the certificate for clients. A member that serves them over https has one.
+/// Checks that an extra https listener has a certificate. It uses the certificate for client connections, which exists
+/// if the member serves clients over https.
 fn missing_certificate(settings: &MemberSettings, name: &str) -> Option<SettingProblem> {
     let has_certificate = settings.get(CERTIFICATE).is_some()
         || settings.is_on("ETCD_AUTO_TLS")

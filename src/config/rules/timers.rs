@@ -1,4 +1,4 @@
-//! The heartbeat, the election timeout, and durations in the wrong unit.
+//! Checks the heartbeat, the election timeout, and durations in the wrong unit.
 
 use super::SettingEffect::{Exits, Risky};
 use super::{MemberSettings, SettingProblem};
@@ -15,6 +15,7 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     rejected(settings).into_iter().chain(implausible(settings)).chain(durations).collect()
 }
 
+/// Finds a heartbeat or an election timeout that etcd rejects at startup.
 fn rejected(settings: &MemberSettings) -> Option<SettingProblem> {
     let number = |name, default| settings.get(name).map_or(Some(default), flag_types::number);
     let (heartbeat, election) = (number(HEARTBEAT, 100)?, number(ELECTION, 1000)?);

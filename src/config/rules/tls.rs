@@ -1,4 +1,4 @@
-//! TLS versions and cipher suites. The list of suites applies only to TLS 1.2.
+//! Checks TLS versions and cipher suites. The list of suites applies only to TLS 1.2.
 
 use super::SettingEffect::{BlocksRequests, Exits, Risky};
 use super::listeners::{CLIENTS, HTTP, PEERS, has_https};
@@ -9,7 +9,8 @@ const TLS_MIN: &str = "ETCD_TLS_MIN_VERSION";
 const TLS_MAX: &str = "ETCD_TLS_MAX_VERSION";
 const CIPHERS: &str = "ETCD_CIPHER_SUITES";
 
-/// The names in Go's `crypto/tls`, and two older spellings that etcd's `tlsutil.GetCipherSuite` adds.
+/// The cipher suites that etcd knows: those in Go's `crypto/tls`, and two older spellings that
+/// `tlsutil.GetCipherSuite` adds.
 const CIPHER_SUITES: &str = "
     TLS_AES_128_GCM_SHA256 TLS_AES_256_GCM_SHA384 TLS_CHACHA20_POLY1305_SHA256
     TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256 TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
@@ -34,7 +35,7 @@ impl KeyAlgorithm {
         suite.contains(&format!("_{self}_WITH_"))
     }
 
-    /// The suite that HTTP/2 makes mandatory for this key type.
+    /// Returns the suite that HTTP/2 makes mandatory for this key type.
     fn mandatory_suite(self) -> String {
         format!("TLS_ECDHE_{self}_WITH_AES_128_GCM_SHA256")
     }
@@ -48,6 +49,7 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     of_suites.into_iter().chain(allowed_peer_names(settings)).collect()
 }
 
+/// Finds a maximum version or a cipher list that conflicts with a minimum version of TLS 1.3.
 fn versions(settings: &MemberSettings) -> Option<SettingProblem> {
     if settings.get(TLS_MIN) != Some("TLS1.3") {
         return None;
@@ -79,7 +81,8 @@ fn unknown_suite(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(Exits, problem, remedy))
 }
 
-/// Checks what Go's `http2.ConfigureServer` requires. With separate HTTP listeners, only those use that server.
+/// Checks that the list has a suite that Go's `http2.ConfigureServer` requires. If there are separate HTTP listeners,
+/// only those use that server.
 fn missing_http2_suite(settings: &MemberSettings) -> Option<SettingProblem> {
     let suites = settings.list(CIPHERS);
     let http_listeners = if settings.get(HTTP).is_some() { HTTP } else { CLIENTS };
@@ -162,7 +165,7 @@ fn is_limited_to_tls12(settings: &MemberSettings) -> bool {
         || (settings.is_older_than(5, 8) && !settings.is_older_than(5, 0))
 }
 
-/// The key type of the certificate that etcd generates, if the settings with this prefix ask for one.
+/// Returns the key type of the certificate that etcd generates, if the settings with this prefix ask for one.
 fn generated_key(settings: &MemberSettings, prefix: &str) -> Option<KeyAlgorithm> {
     let is_generated = settings.is_on(&format!("{prefix}_AUTO_TLS"))
         && settings.get(&format!("{prefix}_CERT_FILE")).is_none();
@@ -174,6 +177,7 @@ fn is_allowed_in_http2(suite: &str) -> bool {
     suite.starts_with("TLS_ECDHE_") && (suite.contains("_GCM_") || suite.contains("_CHACHA20_"))
 }
 
+/// Checks that peers are not restricted by both common name and host name, which etcd rejects.
 fn allowed_peer_names(settings: &MemberSettings) -> Option<SettingProblem> {
     let names = ["ETCD_PEER_CERT_ALLOWED_CN", "ETCD_PEER_CERT_ALLOWED_HOSTNAME"];
     let has_certificate =

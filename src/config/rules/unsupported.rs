@@ -5,7 +5,7 @@ use super::{MemberSettings, SettingProblem};
 use crate::base::version::Version;
 use crate::config::{Key, Removed};
 
-/// These keys are strings in 3.5.14, and lists in every later release.
+/// The settings that restrict certificate names. Their keys are strings in 3.5.14, and lists in later releases.
 const ALLOWED_NAMES: &[&str] = &[
     "ETCD_CLIENT_CERT_ALLOWED_HOSTNAME",
     "ETCD_PEER_CERT_ALLOWED_CN",
@@ -30,7 +30,8 @@ pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     problems
 }
 
-/// The first release that reads this key from a configuration file, if the member has such a file and an older etcd.
+/// Returns the first release that reads this key from a configuration file, if the member has such a file
+/// and an older etcd.
 pub(super) fn first_release(settings: &MemberSettings, key: &Key) -> Option<Version> {
     let (first, _) =
         NEWER_THAN_THEIR_FLAG.iter().find(|(_, names)| names.contains(&key.as_str()))?;
@@ -44,6 +45,7 @@ fn unread_key(settings: &MemberSettings, key: &Key) -> Option<SettingProblem> {
     Some(SettingProblem::new(Ignored, problem, remedy))
 }
 
+/// Finds a requested setting that would be written as a list, although etcd 3.5.14 needs a string.
 fn list_for_a_string(settings: &MemberSettings, key: &Key, value: &str) -> Option<SettingProblem> {
     let needs_string = settings.uses_config_file()
         && settings.version == Some(Version::new(3, 5, 14))
@@ -58,7 +60,8 @@ fn list_for_a_string(settings: &MemberSettings, key: &Key, value: &str) -> Optio
     Some(SettingProblem::new(Exits, problem, "upgrade to etcd 3.5.15 or later first"))
 }
 
-/// Finds a setting of the topology file that the version lacks. Obsolete ones that only a host has are common, and harmless.
+/// Finds a setting in the topology file that the version lacks. Obsolete settings that only a host has are common and
+/// harmless, so they are skipped.
 fn unknown_to_version(settings: &MemberSettings, key: &Key, value: &str) -> Option<SettingProblem> {
     let version = settings.version?;
     let lacks_it =

@@ -1,4 +1,4 @@
-//! etcd in a container that a unit creates at each start.
+//! Reads the container in which a systemd unit runs etcd, and which it creates at each start.
 
 pub(super) mod env_file;
 pub(super) mod flatcar;
@@ -22,15 +22,15 @@ pub(super) struct Container {
     pub spec: ContainerSpec,
     pub image: String,
     pub launcher: Launcher,
-    /// The variables that the engine's program gets.
+    /// The variables of the `docker` or `podman` process itself.
     pub outside: Environment,
     /// The variables that etcd gets, and the files of `--env-file`.
     pub inside: Environment,
-    /// The variables that are passed on by their name, whether or not they are set.
+    /// The variables that the container inherits by name, as in `--env NAME`, whether or not they are set.
     pub passed_on: BTreeSet<String>,
 }
 
-/// What creates the container.
+/// The command or wrapper that creates the container.
 pub(super) enum Launcher {
     Command(RunCommand),
     FlatcarWrapper,
@@ -51,6 +51,7 @@ impl Container {
         if run.is_on("detach") && !is_watched && unit.quadlet.is_none() {
             return Err(format!("`{} run -d` detaches the container from the unit", run.engine));
         }
+
         let mut spec = ContainerSpec {
             engine: run.engine,
             name: run.last("name"),
@@ -65,6 +66,7 @@ impl Container {
             extra_hosts: run.values("add-host").collect(),
         };
         mounts::add_all(run, directory, &mut spec)?;
+
         let mut container = Self {
             spec,
             image: run.image.text(),
@@ -73,7 +75,8 @@ impl Container {
             inside: Environment::default(),
             passed_on: BTreeSet::new(),
         };
-        // `--env` overrides the files, wherever it stands.
+
+        // `--env` overrides `--env-file`, regardless of their order.
         for path in run.values("env-file") {
             container.add_file(absolute(directory, &path), disk)?;
         }
@@ -91,6 +94,7 @@ impl Container {
         if engine == Engine::Podman && !is_root {
             return Err("podman runs rootless, because the unit's user is not root".to_owned());
         }
+
         let selectors: &[&str] = match engine {
             Engine::Docker => &["DOCKER_HOST", "DOCKER_CONTEXT"],
             Engine::Podman => {
@@ -103,6 +107,7 @@ impl Container {
                 return Err(format!("`{name}` selects a remote engine, or one other than root's"));
             }
         }
+
         let is_valid = self.image.starts_with(|c: char| c.is_ascii_alphanumeric())
             && !self.image.ends_with(':')
             && self.image.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c));
@@ -116,12 +121,13 @@ impl Container {
         }
     }
 
-    /// Where a path of the container is on the host. `None`: only the engine or the image knows.
+    /// Translates a container path to a host path. Returns `None` unless the path is in a bind mount.
     pub(super) fn on_host(&self, path: &str) -> Option<String> {
         let path = match &self.spec.working_dir {
             Some(directory) => absolute(directory, path),
             None => path.to_owned(),
         };
+
         let depth =
             |folder: &str| std::path::Path::new(&path).starts_with(folder).then_some(folder.len());
         let mount = self.spec.mounts.iter().filter_map(|mount| depth(&mount.container)).max();
@@ -155,6 +161,7 @@ impl Container {
             self.inside.set(name, value, text.path(), VariableOrigin::EnvOption(option.clone()));
             return Ok(());
         }
+
         // If the variable is not set outside, Docker unsets it, and podman keeps an earlier value.
         if self.spec.engine == Engine::Docker {
             self.inside.variables.remove(&text.text());
@@ -162,10 +169,12 @@ impl Container {
         self.pass_on(text.text())
     }
 
+    /// Copies a variable from the engine's environment into the container.
     fn pass_on(&mut self, name: String) -> Result<(), String> {
         if name.ends_with('*') {
             return Err("the container gets variables by a pattern".to_owned());
         }
+
         if let Some(variable) = self.outside.variables.get(&name) {
             self.inside.variables.insert(name.clone(), variable.clone());
         }
@@ -174,7 +183,7 @@ impl Container {
     }
 }
 
-/// The fixed TCP ports of the host in `[ADDRESS:]HOST:CONTAINER[/PROTOCOL]`, where ports may be ranges.
+/// Returns the fixed TCP ports of the host in `[ADDRESS:]HOST:CONTAINER[/PROTOCOL]`, where ports may be ranges.
 fn host_ports(mapping: &str) -> Vec<u16> {
     let (mapping, protocol) = mapping.split_once('/').unwrap_or((mapping, "tcp"));
     let ports = mapping.rsplit(':').nth(1).unwrap_or_default();

@@ -67,10 +67,10 @@ pub(super) enum VariableOrigin {
     },
 }
 
-/// A file that `EnvironmentFile=` names.
+/// A file that `EnvironmentFile=` or `--env-file` names.
 #[derive(Clone)]
 pub(super) struct NamedFile {
-    /// For a wildcard without a match, this is the pattern.
+    /// The file's path, or the pattern if a wildcard has no match.
     pub path: String,
     pub found: Option<File>,
     pub is_required: bool,
@@ -80,6 +80,7 @@ impl Environment {
     pub(super) fn read(unit: &LoadedUnit, disk: &DiskOverlay) -> Self {
         let mut environment = Self::default();
         environment.add_of_manager(unit);
+
         for directive in unit.list("Environment") {
             for word in unit.words_of(directive) {
                 if let Some((name, value)) = word.assignment().filter(|(name, _)| is_name(name)) {
@@ -88,9 +89,11 @@ impl Environment {
                 }
             }
         }
+
         for directive in unit.list("EnvironmentFile") {
             environment.add_files(unit, directive, disk);
         }
+
         for word in unit.words("UnsetEnvironment") {
             match word.split_once('=') {
                 None => environment.remove(word),
@@ -100,6 +103,7 @@ impl Environment {
                 Some(_) => {}
             }
         }
+
         environment
     }
 
@@ -116,7 +120,7 @@ impl Environment {
         self.variables.get(name).map(|variable| variable.value.text())
     }
 
-    /// The characters that a reference to a variable expands to. `at` is the position of the reference.
+    /// Returns the characters that a reference to a variable expands to. `at` is the position of the reference.
     pub(super) fn expand(&self, name: &str, at: Range<usize>) -> Vec<Char> {
         let chars = match self.variables.get(name) {
             Some(variable) => variable.value.chars(),
@@ -125,6 +129,7 @@ impl Environment {
             }
             None => &[Char::new(NOTHING, 0..0)],
         };
+
         let variable: Rc<str> = name.into();
         let referred = |(index, c): (usize, &Char)| {
             let reference = Some(Reference { variable: Rc::clone(&variable), index });
@@ -133,7 +138,7 @@ impl Environment {
         chars.iter().enumerate().map(referred).collect()
     }
 
-    /// Where a new value of a variable is written, whether or not the variable is already set.
+    /// Returns where a new value of a variable is written, whether or not the variable is already set.
     pub(super) fn place_of(&self, name: &str, unit: &LoadedUnit) -> Place {
         let Some(Variable { file, origin, .. }) = self.variables.get(name) else {
             return self.place_for_new(unit);
@@ -152,7 +157,7 @@ impl Environment {
         }
     }
 
-    /// Where a new variable is written: the last editable environment file that is in use, else the last
+    /// Returns where a new variable is written: the last editable environment file that is in use, else the last
     /// optional one, else `Environment=`.
     pub(super) fn place_for_new(&self, unit: &LoadedUnit) -> Place {
         let mut editable = self.files.iter().filter(|named| named.may_edit());
@@ -163,18 +168,20 @@ impl Environment {
         }
     }
 
-    /// Where an added `Environment=` line overrides all others.
+    /// Returns where an added `Environment=` line overrides all others.
     pub(super) fn place_in_unit(unit: &LoadedUnit) -> Place {
         let last = unit.directives().filter(|directive| directive.name == "Environment").last();
         let file = last.map(|last| last.file.clone()).filter(|file| unit.may_edit(file));
         Place::new(&file.unwrap_or_else(|| unit.last_drop_in()), Syntax::Environment)
     }
 
+    /// Adds the variables that systemd itself sets, such as `STATE_DIRECTORY`.
     fn add_of_manager(&mut self, unit: &LoadedUnit) {
         let mut all = unit.specifiers.manager.environment.clone();
         if let Some(path) = unit.value("ExecSearchPath") {
             all.insert("PATH".to_owned(), path);
         }
+
         for (directive, variable, parent) in [
             ("StateDirectory", "STATE_DIRECTORY", "/var/lib"),
             ("RuntimeDirectory", "RUNTIME_DIRECTORY", "/run"),
@@ -189,22 +196,26 @@ impl Environment {
                 all.insert(variable.to_owned(), paths.join(":"));
             }
         }
+
         if unit.directives().any(|directive| directive.name.contains("Credential")) {
             let path = format!("/run/credentials/{}", unit.specifiers.unit);
             all.insert("CREDENTIALS_DIRECTORY".to_owned(), path);
         }
+
         for (name, value) in all {
             let value = Traced::file(MANAGER, &value);
             self.set(name, value.slice(0..value.len()), MANAGER, VariableOrigin::Manager);
         }
     }
 
+    /// Reads the files that one `EnvironmentFile=` directive names.
     fn add_files(&mut self, unit: &LoadedUnit, directive: &Directive, disk: &DiskOverlay) {
         let value = unit.specifiers.expand(&directive.value);
         if let Some(what) = value.unknown() {
             let why = format!("`EnvironmentFile=` has {what}");
             return self.errors.push(NotUnderstood::new(&directive.file, why));
         }
+
         let value = value.text();
         let pattern = value.strip_prefix('-').unwrap_or(&value);
         let is_required = pattern == value;
@@ -212,6 +223,7 @@ impl Environment {
         if !pattern.starts_with('/') {
             return;
         }
+
         let found = disk.matching(pattern);
         if found.is_empty() {
             self.files.push(NamedFile { path: pattern.to_owned(), found: None, is_required });

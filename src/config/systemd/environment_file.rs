@@ -1,4 +1,4 @@
-//! The file of `EnvironmentFile=`, by the rules of systemd's `src/basic/env-file.c`.
+//! Reads and edits a file of `EnvironmentFile=`, by the rules of systemd's `src/basic/env-file.c`.
 //!
 //! The file only looks like a shell script. Nothing is expanded, and `export A=1` sets nothing. A `#` after a
 //! value is part of the value. Quotes count only at the start of a value, or directly after other quotes.
@@ -18,7 +18,7 @@ pub(super) struct EnvironmentFile {
 pub(super) struct Assignment {
     pub name: String,
     pub value: Traced,
-    /// Its lines, with the last line break.
+    /// The range of the assignment's lines, including the last line break.
     lines: Range<usize>,
 }
 
@@ -33,6 +33,7 @@ impl EnvironmentFile {
             let mut end = text.find(first, is_line_break);
             let equals = text.find(first + 1, |c| c == '=' || is_line_break(c));
             let name = text.part(first..equals).trim_end_matches(BLANKS).to_owned();
+
             if matches!(text.get(first), Some('#' | ';')) {
                 follows_continued_comment = is_continued(&text, first..end);
             } else if first < end && text.get(equals) == Some('=') {
@@ -53,17 +54,19 @@ impl EnvironmentFile {
             } else {
                 follows_continued_comment &= is_continued(&text, first..end);
             }
+
             start = next_line(&text, end);
         }
         Ok(Self { text, assignments })
     }
 
-    /// The file with one more assignment, in the style of the last one.
+    /// Returns the edit that appends an assignment, with the indentation and quotes that the file already uses.
     pub(super) fn with(&self, name: &str, value: &str) -> FileEdit {
         let text = self.text.text();
         let newline = lines::newline(&text);
         let last = self.assignments.last();
         let last_lines = last.map(|last| self.text.part(last.lines.clone())).unwrap_or_default();
+
         let mut quoted =
             self.assignments.iter().filter(|assignment| assignment.value.quote() != Quote::None);
         let is_usual = 2 * quoted.clone().count() > self.assignments.len();
@@ -71,12 +74,13 @@ impl EnvironmentFile {
             .next_back()
             .filter(|_| is_usual)
             .map_or(Quote::None, |assignment| assignment.value.quote());
+
         let value = Quoting::FileValue.word(quote, value);
         let (text, indentation) = (lines::ended(&text, newline), lines::indentation(&last_lines));
         self.text.edit(format!("{text}{indentation}{name}={value}{newline}"))
     }
 
-    /// The file without the last assignment to a variable.
+    /// Returns the edit that removes the last assignment to a variable.
     pub(super) fn without(&self, name: &str) -> FileEdit {
         let last = self.assignments.iter().rfind(|assignment| assignment.name == name);
         self.text.edit(self.text.with(last.map_or(0..0, |last| last.lines.clone()), ""))
@@ -106,7 +110,7 @@ fn is_continued(text: &Traced, line: Range<usize>) -> bool {
     !is_pair && line.rev().take_while(|&at| text.get(at) == Some('\\')).count() % 2 == 1
 }
 
-/// The value that begins at `start`, and where its last line ends.
+/// Parses the value that begins at `start`. Also returns the position where its last line ends.
 fn read_value(text: &Traced, start: usize) -> (Traced, usize) {
     let skip_blanks = |at| text.find(at, |c| !BLANKS.contains(&c));
     let mut chars = Vec::new();
@@ -129,6 +133,7 @@ fn read_value(text: &Traced, start: usize) -> (Traced, usize) {
         }
         at = end;
     }
+
     chars.truncate(kept);
     (text.derive(Quoting::FileValue, raw, chars), at)
 }
@@ -148,6 +153,7 @@ fn read_quoted(text: &Traced, start: usize, quote: Quote, chars: &mut Vec<Char>)
         }
         at += 1;
     }
+
     if at == start {
         chars.push(Char::new(NOTHING, at..at).quoted(quote));
     }

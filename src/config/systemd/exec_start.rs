@@ -23,7 +23,7 @@ const USUAL_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbi
 
 /// The command that starts etcd.
 pub(super) struct ExecStart {
-    /// For a quadlet, this is `Image=`.
+    /// The `ExecStart=` directive, or `Image=` for a quadlet.
     pub directive: Directive,
     /// The absolute path of the binary, or of the engine's program.
     pub program: String,
@@ -33,20 +33,20 @@ pub(super) struct ExecStart {
     pub words: Vec<Traced>,
     /// The variables as etcd gets them.
     pub environment: Environment,
-    /// The name of the variable in each reference.
+    /// The variables that the command refers to, once per reference.
     pub references: Vec<String>,
     /// The script that runs the container.
     pub script: Option<File>,
     pub container: Option<Container>,
 }
 
-/// What is left of a command without its wrappers.
+/// The program or container that a command runs, once its wrappers are removed.
 pub(super) enum Target {
     Program(Option<File>),
     Container(RunCommand),
 }
 
-/// A command line whose wrappers are removed from the front, one after the other.
+/// A parser that removes the wrappers from the front of a command line, one at a time.
 struct Reader<'a> {
     file: &'a str,
     words: VecDeque<Traced>,
@@ -68,7 +68,7 @@ impl ExecStart {
         Ok(start)
     }
 
-    /// Removes the wrappers, whatever they run.
+    /// Follows `ExecStart=` through its wrappers to the final program or container, without checking that it is etcd.
     pub(super) fn follow(
         unit: &LoadedUnit,
         environment: &Environment,
@@ -78,6 +78,7 @@ impl ExecStart {
         if let Some(source) = &unit.quadlet {
             return Self::of_quadlet(source, unit, environment, disk);
         }
+
         // systemd stops reading a file at such a line, even if a later one resets it.
         let is_invalid = |directive: &&Directive| {
             directive.name == "ExecStart"
@@ -87,6 +88,7 @@ impl ExecStart {
             let why = "`ExecStart=` has a quote that is not closed";
             return Err(NotUnderstood::new(&invalid.file, why));
         }
+
         let directive = match unit.list("ExecStart").as_slice() {
             [] => return Err(NotUnderstood::new(unit.path(), "it has no `ExecStart=`")),
             [only] => *only,
@@ -94,6 +96,7 @@ impl ExecStart {
                 return Err(NotUnderstood::new(&last.file, "the unit has several `ExecStart=`"));
             }
         };
+
         let refusal = |why: String| NotUnderstood::new(&directive.file, why);
         let mut reader = Reader::new(&directive.file, environment);
         let (mut name, mut word) = reader.read_line(directive, unit).map_err(refusal)?;
@@ -126,6 +129,7 @@ impl ExecStart {
                     found => break found,
                 },
             }
+
             word = reader.next().map_err(refusal)?;
             name = word.text();
             path = reader.environment.text("PATH");
@@ -149,8 +153,9 @@ impl ExecStart {
         self.container.as_ref()?.run()
     }
 
+    /// Whether a flag for etcd can be added to the command.
     pub(super) fn takes_flags(&self) -> bool {
-        // A quadlet without `Exec=` has no line for them.
+        // A quadlet without `Exec=` has no line to add a flag to.
         let has_line = |run: &RunCommand| {
             run.verb.is_some() || run.command.is_some() || !run.arguments.is_empty()
         };
@@ -177,11 +182,13 @@ impl ExecStart {
                 "`ExecStart=` changes the command of a quadlet",
             ));
         }
+
         let refusal = |why: &str| NotUnderstood::new(unit.path(), why);
         let directive = source.list("Image").pop().ok_or_else(|| refusal("it has no `Image=`"))?;
         let mut reader = Reader::new(&directive.file, environment);
         let run = source.command(&mut |word| reader.expand(&unit.specifiers.expand(word)), disk);
         let run = run.map_err(|why| refusal(&why))?;
+
         let (program, _) = find_program("podman", None, "/", disk);
         Ok((reader.finish(directive, program, run.image.clone()), Target::Container(run)))
     }
@@ -216,10 +223,12 @@ impl ExecStart {
                 program_names::verify_is_etcd(&self.program, file.as_ref(), &arguments)?;
             }
         }
+
         if let Some(container) = &self.container {
             container.verify(unit)?;
             self.environment = container.inside.clone();
         }
+
         let unknown = self.words.iter().find_map(Traced::unknown);
         unknown.map_or(Ok(()), |what| Err(format!("an argument of etcd has {what}")))
     }
@@ -244,7 +253,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns the first program, and the last word before its arguments.
+    /// Splits `ExecStart=` into words and expands them. Returns the first program, and the last word
+    /// before its arguments.
     fn read_line(
         &mut self,
         directive: &Directive,
@@ -268,6 +278,7 @@ impl<'a> Reader<'a> {
         if prefixes.contains('@') {
             last = self.next()?;
         }
+
         if !prefixes.contains(':') {
             let words = std::mem::take(&mut self.words);
             self.words = words.iter().flat_map(|word| self.expand(word)).collect();
@@ -283,12 +294,14 @@ impl<'a> Reader<'a> {
         let Some(name) = text.strip_prefix('$').filter(|rest| !rest.starts_with(['{', '$'])) else {
             return vec![self.expand_braces(word)];
         };
+
         self.references.push(name.to_owned());
         let chars = self.environment.expand(name, 0..word.len());
         let value = word.derive(Quoting::Variables, 0..word.len(), chars);
         words::split(&value, Escapes::Simple).words
     }
 
+    /// Expands `${NAME}` and `$$` within a word.
     fn expand_braces(&mut self, word: &Traced) -> Traced {
         let mut chars = Vec::new();
         let mut at = 0;
@@ -319,6 +332,7 @@ impl<'a> Reader<'a> {
         word.derive(Quoting::Variables, 0..word.len(), chars)
     }
 
+    /// Replaces the remaining words with the command in the script of `sh -c`.
     fn read_shell(&mut self, shell: &str) -> Result<(), String> {
         let shell = file_name(shell);
         let mut has_script = false;
@@ -331,12 +345,14 @@ impl<'a> Reader<'a> {
             has_script |= options.contains('c');
             word = self.next()?;
         }
+
         if !has_script {
             return Err(format!("`{}` is a wrapper script", word.text()));
         }
         if self.environment.text("BASH_ENV").is_some() {
             return Err("`BASH_ENV` loads a script".to_owned());
         }
+
         let command = SimpleCommand::read(&word, &self.environment)
             .map_err(|what| format!("the script of `{shell} -c` has {what}"))?;
         self.continue_with(command);
@@ -356,6 +372,7 @@ impl<'a> Reader<'a> {
         self.words = command.words.into();
     }
 
+    /// Consumes the options and assignments of `env`, and applies them to the environment.
     fn read_env(&mut self) -> Result<(), String> {
         while let Some(word) = self.words.pop_front() {
             let text = word.text();
@@ -413,6 +430,7 @@ pub(super) fn find_program(
         let program = absolute(directory, name);
         return (program.clone(), disk.get(&program));
     }
+
     let folders = path.unwrap_or(USUAL_PATH).split(':').map(|folder| absolute(directory, folder));
     let found: Vec<File> =
         folders.filter_map(|folder| disk.get(&absolute(&folder, name))).collect();

@@ -10,7 +10,7 @@ use crate::base::json::is_default;
 use crate::config::systemd::unit::LoadedUnit;
 use crate::config::systemd::unit_file::is_yes;
 
-/// The directives that make writable folders, each with the folder that has them.
+/// The directives that create writable directories for a unit, each with their parent directory.
 const OWN_FOLDERS: [(&str, &str); 4] = [
     ("StateDirectory", "/var/lib"),
     ("RuntimeDirectory", "/run"),
@@ -25,17 +25,17 @@ const NOT_WRITABLE: [&str; 4] =
 
 const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 
-/// What systemd hides from a unit, or gives to it.
+/// The hardening of a systemd unit: its dynamic user, where it may write, and its credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct Sandbox {
-    /// `DynamicUser=`: the name of the user that systemd makes up, unless it exists.
+    /// With `DynamicUser=`, the name of the user that systemd allocates, unless that user already exists.
     #[serde(skip_serializing_if = "is_default")]
     pub dynamic_user: Option<String>,
-    /// Who may write below each of these folders. The longest one that fits counts.
+    /// The unit's write access below each directory. The longest matching path applies.
     #[serde(skip_serializing_if = "is_default")]
     folders: BTreeMap<String, Access>,
-    /// The credentials, by the path at which the unit finds them. It exists only while the unit runs.
+    /// The credentials, by the path at which the unit finds them. These paths exist only while the unit runs.
     #[serde(skip_serializing_if = "is_default")]
     credentials: BTreeMap<String, Credential>,
 }
@@ -43,11 +43,11 @@ pub(crate) struct Sandbox {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 enum Access {
-    /// systemd makes it for the unit.
+    /// systemd creates the directory for the unit.
     Own,
-    /// The unit may write there.
+    /// The unit may write to the directory.
     Writable,
-    /// This directive forbids it.
+    /// The named directive forbids writing to the directory.
     ReadOnly(String),
 }
 
@@ -55,9 +55,9 @@ enum Access {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Credential {
-    /// It copies this file, as root.
+    /// systemd copies the credential from this file, as root.
     File(String),
-    /// It is encrypted, in the unit itself, or in one of systemd's stores.
+    /// The credential is encrypted, is in the unit itself, or is in one of systemd's stores.
     Opaque,
 }
 
@@ -69,6 +69,7 @@ impl Sandbox {
         let is_exempt = unit
             .value("ExecStart")
             .is_some_and(|command| command.trim_start_matches(['-', '@', ':']).starts_with('+'));
+
         Self {
             dynamic_user: is_dynamic.then(|| unit.value("User").unwrap_or_else(name)),
             folders: if is_exempt { BTreeMap::new() } else { folders(unit, is_dynamic) },
@@ -76,8 +77,8 @@ impl Sandbox {
         }
     }
 
-    /// The directive that keeps the unit from writing to a path. `links` has the real path of each of its
-    /// [`folders`](Self::folders) that a link is a part of.
+    /// Returns the directive that keeps the unit from writing to a path, if any. `links` maps each of the
+    /// [`folders`](Self::folders) whose path contains a symbolic link to its real path.
     pub(crate) fn forbids_writing(
         &self,
         path: &str,
@@ -89,12 +90,12 @@ impl Sandbox {
         }
     }
 
-    /// Whether a path is in a folder that systemd makes for the unit, and gives to its user.
+    /// Whether a path is in a directory that systemd creates for the unit's user.
     pub(crate) fn owns(&self, path: &str) -> bool {
         self.access(path, &BTreeMap::new()) == Some(&Access::Own)
     }
 
-    /// The folders that its directives name.
+    /// Returns the directories for which the unit's directives allow or forbid writing.
     pub(crate) fn folders(&self) -> impl Iterator<Item = &str> {
         self.folders.keys().map(String::as_str)
     }
@@ -106,7 +107,8 @@ impl Sandbox {
         })
     }
 
-    /// The credential that the unit finds at a path. Of a folder, it finds each file as `ID_NAME`.
+    /// Returns the credential that the unit finds at a path. If the source is a directory, each file
+    /// appears as `ID_NAME`.
     pub(crate) fn credential(&self, path: &str) -> Option<Credential> {
         let of_many = |(inside, source): (&String, &Credential)| {
             if let Some(prefix) = inside.strip_suffix('*') {
@@ -121,17 +123,19 @@ impl Sandbox {
                 Credential::File(_) | Credential::Opaque => Credential::Opaque,
             })
         };
+
         self.credentials.get(path).cloned().or_else(|| self.credentials.iter().find_map(of_many))
     }
 }
 
-/// A later entry for the same folder replaces an earlier one.
+/// Computes the unit's write access by directory. A later entry for the same directory replaces an earlier one.
 fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
     let mut folders = BTreeMap::new();
     let mut forbid = |paths: &[&str], directive: String| {
         let access = Access::ReadOnly(directive);
         folders.extend(paths.iter().map(|path| ((*path).to_owned(), access.clone())));
     };
+
     let system = unit.value("ProtectSystem").unwrap_or_default();
     let home = unit.value("ProtectHome").unwrap_or_default();
     if is_dynamic {
@@ -146,11 +150,13 @@ fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
     if is_yes(&home) || ["read-only", "tmpfs"].contains(&&*home) {
         forbid(&HOMES, format!("ProtectHome={home}"));
     }
+
     if folders.contains_key("/") {
         for exempt in HOMES.into_iter().filter(|_| !is_dynamic).chain(["/dev"]) {
             folders.entry(exempt.to_owned()).or_insert(Access::Writable);
         }
     }
+
     // A path may have `-` or `+` before it, and options after it.
     let paths = |directive| {
         unit.words(directive).into_iter().map(|word| {
@@ -163,12 +169,14 @@ fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, Access> {
         let access = |path: &str| Access::ReadOnly(format!("{directive}={path}"));
         folders.extend(paths(directive).map(|path| (path.clone(), access(&path))));
     }
+
     for (directive, parent) in OWN_FOLDERS {
         for name in paths(directive) {
             folders.insert(format!("{parent}/{name}"), Access::Own);
             folders.extend(is_dynamic.then(|| (format!("{parent}/private/{name}"), Access::Own)));
         }
     }
+
     folders
 }
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-/// What systemd itself adds to the text of a unit.
+/// The host's values that systemd uses for a unit's specifiers and default environment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Manager {
     pub host_name: String,
     pub machine_id: String,
-    /// `systemctl show-environment`.
+    /// The variables that every unit inherits, from `systemctl show-environment`.
     pub environment: BTreeMap<String, String>,
 }

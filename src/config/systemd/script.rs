@@ -1,4 +1,4 @@
-//! A shell script that is one command, after any comments and `set -e`.
+//! Parses a wrapper script that consists of one command, after any comments and `set -e`.
 
 use crate::config::File;
 use crate::config::program_names::{self, Program};
@@ -13,7 +13,7 @@ pub(super) fn names_engine(file: &File) -> bool {
     words.any(|word| program_names::engine(word, None).is_some())
 }
 
-/// The command, with `arguments` in place of `"$@"`. The error names what makes the script more than that.
+/// Parses the script's only command, with `arguments` in place of `"$@"`. The error names the unsupported construct.
 pub(super) fn read(
     file: &File,
     arguments: &[Traced],
@@ -31,6 +31,7 @@ pub(super) fn read(
     if environment.text("BASH_ENV").is_some() {
         return Err("`BASH_ENV`, which loads another script");
     }
+
     let preamble = text.split_inclusive('\n').take_while(|line| is_preamble(line));
     let start = preamble.map(|line| line.chars().count()).sum();
     let script = Traced::file(&file.path, text);

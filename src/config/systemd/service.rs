@@ -19,29 +19,29 @@ use crate::config::{ContainerSpec, File, Files, Manager, NotUnderstood, Sandbox,
 pub(crate) struct Service {
     /// The unit's file and its drop-ins, in the order in which they apply.
     pub files: Vec<String>,
-    /// `User=`; `None` is root, or a `DynamicUser=`.
+    /// The value of `User=`. `None` if the unit runs as root, or with `DynamicUser=`.
     pub user: Option<String>,
-    /// `Group=`.
+    /// The value of `Group=`.
     pub group: Option<String>,
-    /// `SupplementaryGroups=`.
+    /// The groups in `SupplementaryGroups=`.
     pub groups: Vec<String>,
-    /// It is empty for a container, which has its own view of the files.
+    /// The unit's hardening. It is empty for a container, which has its own view of the files.
     pub sandbox: Sandbox,
     /// The directory against which relative paths are resolved. For a container it is `--workdir`, or else `/`.
     pub working_directory: String,
     /// Whether `ExecStart=` runs etcd itself, or a command whose words suggest that it may run etcd.
     pub may_run_etcd: bool,
-    /// The absolute paths in the unit, its environment and its wrapper script, for a cautious search.
+    /// Every absolute path in the unit, its environment and its wrapper script, for searches that must not miss one.
     pub named_paths: Vec<String>,
     /// The first environment file that is required, and does not exist.
     pub missing_file: Option<String>,
     /// The file from which podman generates the unit.
     pub quadlet: Option<String>,
-    /// The program and its settings.
+    /// The etcd program and its settings, or the reason why they cannot be read.
     pub etcd: Result<Etcd, NotUnderstood>,
 }
 
-/// What a unit starts.
+/// The etcd process that a unit starts, with its settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Etcd {
     /// The absolute path of the binary, also behind `bash -c` and `env`. It may not exist.
@@ -54,13 +54,15 @@ pub(crate) struct Etcd {
 }
 
 impl Service {
-    /// Reads the unit with these names, its own first. `None`: it has no file, or is masked and is no quadlet.
+    /// Reads a unit, given its own name followed by its aliases. Returns `None` if the unit has no file or is masked,
+    /// unless it is a quadlet.
     pub(crate) fn read(names: &[String], manager: &Manager, files: &Files) -> Option<Self> {
         let disk = DiskOverlay::new(files);
         let unit = LoadedUnit::find(names, manager, &disk)?;
         let environment = Environment::read(&unit, &disk);
         let directory = start::working_directory(&unit);
         let start = EtcdStart::read(&unit, &environment, &disk);
+
         let container =
             start.as_ref().ok().and_then(|start| start.command.exec_start.container.as_ref());
         let is_container = container.is_some();
@@ -81,13 +83,16 @@ impl Service {
                     commands.iter().any(|command| may_run_etcd(command, &directory, &disk))
                 }
             };
+
         let programs = commands.iter().filter_map(|line| program_of(line, &directory, &disk).1);
         let programs: Vec<File> = programs.collect();
         let sandbox = Sandbox::read(&unit);
+
         // Another unit may write a file in `/run` before this one starts.
         let mut required = environment.files.iter().filter(|named| named.is_required);
         let missing =
             required.find(|named| named.found.is_none() && !named.path.starts_with("/run/"));
+
         Some(Self {
             files: unit.files.iter().map(|file| file.path.clone()).collect(),
             user: unit.value("User").filter(|_| sandbox.dynamic_user.is_none()),
@@ -119,7 +124,7 @@ fn may_run_etcd(command: &str, directory: &str, disk: &DiskOverlay) -> bool {
     }
 }
 
-/// The first word of a command that looks like a program, other than a wrapper such as `sh` or `env`.
+/// Resolves the first word of a command that looks like a program, other than a wrapper such as `sh` or `env`.
 fn program_of(command: &str, directory: &str, disk: &DiskOverlay) -> (String, Option<File>) {
     let words = program_names::rough_words(command)
         .map(|word| word.trim_start_matches(['@', '-', '+', '!']));

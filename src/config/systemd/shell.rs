@@ -1,4 +1,4 @@
-//! The script of `sh -c`, if it is one simple command.
+//! Parses the script of `sh -c`, if it is one simple command.
 //!
 //! The first pass substitutes the values of variables. The second pass splits words and removes quotes.
 
@@ -21,7 +21,7 @@ pub(super) struct SimpleCommand {
     /// The words `NAME=value` before the program.
     pub assignments: Vec<Traced>,
     pub words: Vec<Traced>,
-    /// The name of the variable in each reference.
+    /// The variables that the command refers to, once per reference.
     pub references: Vec<String>,
 }
 
@@ -30,6 +30,7 @@ impl SimpleCommand {
     pub(super) fn read(script: &Traced, environment: &Environment) -> Result<Self, &'static str> {
         let mut command = Self::default();
         let script = command.expand(script, environment);
+
         let mut is_ended = false;
         let mut is_redirected = false;
         let mut at = 0;
@@ -69,9 +70,11 @@ impl SimpleCommand {
             }
             at += 1;
         }
+
         Ok(command)
     }
 
+    /// Substitutes variables, and marks the expansions that only a shell can evaluate as unknown.
     fn expand(&mut self, script: &Traced, environment: &Environment) -> Traced {
         let mut chars = Vec::new();
         let mut quote = Quote::None;
@@ -87,18 +90,20 @@ impl SimpleCommand {
                 '$' => self.expand_dollar(script, at, quote, environment),
                 _ => None,
             };
+
             match Quote::opened_by(c.value) {
                 Some(opened) if quote == Quote::None => quote = opened,
                 Some(closed) if closed == quote => quote = Quote::None,
                 _ => {}
             }
+
             chars.extend(expanded.unwrap_or_else(|| vec![c]));
             at = chars.last().map_or(script.len(), |last: &Char| last.at.end);
         }
         script.derive(Quoting::Verbatim, 0..script.len(), chars)
     }
 
-    /// Expands the `$` at `at`. `None`: it is a literal character.
+    /// Expands the `$` at `at`. Returns `None` if it is a literal character.
     fn expand_dollar(
         &mut self,
         script: &Traced,
@@ -121,6 +126,7 @@ impl SimpleCommand {
             '\'' | '"' if quote == Quote::None => (String::new(), at + 1),
             _ => return None,
         };
+
         if name == "@" {
             return Some(vec![Char::unknown(ALL_ARGUMENTS, at..end)]);
         }
@@ -128,12 +134,13 @@ impl SimpleCommand {
         if !is_name(&name) || is_of_shell && environment.text(&name).is_none() {
             return Some(vec![Char::unknown(EXPANSION, at..end)]);
         }
+
         let chars = environment.expand(&name, at..end);
         self.references.push(name);
         Some(chars)
     }
 
-    /// The word that begins at `start`, and the position after it.
+    /// Parses the word that begins at `start`. Also returns the position after it.
     fn read_word(
         &self,
         script: &Traced,
@@ -148,6 +155,7 @@ impl SimpleCommand {
             if quote == Quote::None && (is_operator || !is_assignment && is_separator(c)) {
                 break;
             }
+
             let next = script.get(at + 1);
             match (written(c), written(c).and_then(Quote::opened_by)) {
                 (_, Some(opened)) if quote == Quote::None => {
@@ -169,6 +177,7 @@ impl SimpleCommand {
             }
             at += 1;
         }
+
         if quote != Quote::None {
             return Err("a quote that is not closed");
         }
@@ -188,7 +197,7 @@ impl SimpleCommand {
     }
 }
 
-/// The character, unless it comes from a variable, where it has no special meaning.
+/// Returns the character, unless it comes from a variable, where it has no special meaning.
 fn written(c: &Char) -> Option<char> {
     c.reference.is_none().then_some(c.value)
 }
@@ -206,7 +215,7 @@ fn is_assignment(script: &Traced, start: usize) -> bool {
     script.chars().get(end).and_then(written) == Some('=') && is_name(&script.part(start..end))
 }
 
-/// The position after the parenthesis that closes the one at `start`.
+/// Returns the position after the parenthesis that closes the one at `start`.
 fn closed(script: &Traced, start: usize) -> usize {
     let mut depth = 0_usize;
     let is_last = |&at: &usize| {

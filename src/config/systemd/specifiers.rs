@@ -8,7 +8,7 @@ use crate::config::text::traced::{Char, NOTHING, Traced};
 #[derive(Clone, Copy)]
 pub(super) struct UnitName<'a> {
     pub prefix: &'a str,
-    /// Empty for a template.
+    /// The instance name after `@`. It is empty for a template, and `None` for an ordinary unit.
     pub instance: Option<&'a str>,
 }
 
@@ -27,7 +27,7 @@ impl<'a> UnitName<'a> {
         }
     }
 
-    /// The template of an instance.
+    /// Returns the name of the template, if this unit is an instance.
     pub(super) fn template(self) -> Option<Self> {
         self.instance
             .filter(|instance| !instance.is_empty())
@@ -54,6 +54,7 @@ impl Specifiers<'_> {
                 at += 1;
                 continue;
             };
+
             let whole = at..at + 2;
             match self.value(letter) {
                 Some(value) if value.is_empty() => chars.push(Char::new(NOTHING, whole)),
@@ -70,6 +71,7 @@ impl Specifiers<'_> {
         let instance = name.instance.unwrap_or_default();
         let last_part = name.prefix.rsplit('-').next().unwrap_or_default();
         let host = self.manager.host_name.as_str();
+
         let value = match letter {
             '%' => "%",
             'H' => host,

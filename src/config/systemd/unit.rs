@@ -12,7 +12,7 @@ use crate::config::{File, Files, Manager};
 
 const GENERATED: &str = "/run/systemd/generator";
 
-/// The folders of unit files. If several have a file of the same name, the first folder wins.
+/// The directories in which systemd looks for units. If several have a file of the same name, the first wins.
 const SEARCH_PATH: [&str; 13] = [
     "/etc/systemd/system.control",
     "/run/systemd/system.control",
@@ -29,7 +29,7 @@ const SEARCH_PATH: [&str; 13] = [
     "/run/systemd/generator.late",
 ];
 
-/// The same folders as glob patterns, so that fewer requests cover them.
+/// Glob patterns that cover `SEARCH_PATH`, so that fewer requests are needed.
 const SEARCH_PATTERNS: [&str; 5] = [
     "/etc/systemd/system*",
     "/run/systemd/*",
@@ -40,16 +40,16 @@ const SEARCH_PATTERNS: [&str; 5] = [
 
 pub(super) struct LoadedUnit<'a> {
     pub specifiers: Specifiers<'a>,
-    /// Its file and its drop-ins, in the order in which they apply.
+    /// The unit's file and its drop-ins, in the order in which they apply.
     pub files: Vec<File>,
-    /// If podman generates the unit, its source takes the place of the generated file, which may be stale.
+    /// The quadlet from which podman generates the unit. It is read instead of the generated file, which may be stale.
     pub quadlet: Option<QuadletSource>,
     parsed: Vec<UnitFile>,
     names: &'a [String],
 }
 
 impl<'a> LoadedUnit<'a> {
-    /// Returns `None` if the unit has no file or is masked. A quadlet is found even then.
+    /// Finds and parses a unit's files. Returns `None` if the unit has no file or is masked, unless it is a quadlet.
     pub(super) fn find(
         names: &'a [String],
         manager: &'a Manager,
@@ -70,13 +70,14 @@ impl<'a> LoadedUnit<'a> {
             Some(source) => source.files.clone(),
             None => vec![main?],
         };
+
         let drop_ins = drop_ins.into_iter().filter(|file| file.real_path != "/dev/null");
         let files: Vec<File> = own.into_iter().chain(drop_ins).collect();
         let parsed = unit_file::sections(&files, "Service");
         Some(Self { specifiers, files, quadlet, parsed, names })
     }
 
-    /// The unit's file, as opposed to its drop-ins.
+    /// Returns the path of the unit's main file, as opposed to its drop-ins.
     pub(super) fn path(&self) -> &str {
         self.files.first().map_or("", |file| &file.path)
     }
@@ -93,23 +94,23 @@ impl<'a> LoadedUnit<'a> {
         self.parsed.iter().flat_map(|file| &file.directives)
     }
 
-    /// The directives with this name after the last empty one, which resets them.
+    /// Returns the directives with this name after the last empty one, which resets them.
     pub(super) fn list(&self, name: &str) -> Vec<&Directive> {
         unit_file::list(&self.parsed, name)
     }
 
-    /// The value of a directive that has only one.
+    /// Returns the last value of a single-valued directive, with specifiers expanded.
     pub(super) fn value(&self, name: &str) -> Option<String> {
         self.list(name).last().map(|directive| self.specifiers.expand(&directive.value).text())
     }
 
-    /// The words of all directives with this name.
+    /// Returns the words of all directives with this name.
     pub(super) fn words(&self, name: &str) -> Vec<String> {
         let words = self.list(name).into_iter().flat_map(|directive| self.words_of(directive));
         words.map(|word| word.text()).collect()
     }
 
-    /// The words of one directive. systemd ignores the rest of a line after an invalid word.
+    /// Returns the words of one directive. systemd ignores the rest of a line after an invalid word.
     pub(super) fn words_of(&self, directive: &Directive) -> Vec<Traced> {
         let words = words::split(&directive.value, Escapes::Strict).words;
         words.iter().map(|word| self.specifiers.expand(word)).collect()
@@ -127,11 +128,13 @@ impl<'a> LoadedUnit<'a> {
                 && UnitName::parse(file_name(&file.real_path)).instance != Some("")
                 && !file.real_path.ends_with("@.container")
         };
+
         let source = self.quadlet.as_ref().map(|_| file_name(self.path()).to_owned());
         self.names.iter().chain(&source).any(is_own) && self.files.iter().any(is_editable)
     }
 
-    /// The drop-in that overrides the command and the variables of all others. It may not exist yet.
+    /// Returns the path of etcdplan's drop-in, which overrides the command and variables of all others.
+    /// It may not exist yet.
     pub(super) fn last_drop_in(&self) -> String {
         const USUAL: &str = "zz-etcdplan.conf";
         let matters =
@@ -141,6 +144,7 @@ impl<'a> LoadedUnit<'a> {
         if last.ends_with("etcdplan.conf") && self.may_edit(last) {
             return last.to_owned();
         }
+
         let name = match file_name(last).strip_suffix(".conf") {
             // `_` sorts after the `.` of `.conf`.
             Some(stem) if file_name(last) >= USUAL => format!("{stem}_etcdplan.conf"),
@@ -156,7 +160,7 @@ fn hides_generated(file: &File) -> bool {
     earlier.any(|folder| file.path.starts_with(&format!("{folder}/")))
 }
 
-/// The drop-ins, in the order of their file names, which is the order in which they apply. If several have the
+/// Returns the drop-ins, in the order of their file names, which is the order in which they apply. If several have the
 /// same name, only the first one found counts.
 fn drop_ins(names: &[UnitName], disk: &DiskOverlay) -> Vec<File> {
     let of_names = names.iter().map(|&name| drop_in_folders(name));
@@ -169,10 +173,12 @@ fn drop_ins(names: &[UnitName], disk: &DiskOverlay) -> Vec<File> {
     by_name.into_values().collect()
 }
 
-/// For `a-b@c.service`: its own folder, then those of `a-b@.service`, `a-.service`, `a-@c.service` and so on.
+/// Returns a unit's drop-in directories. For `a-b@c.service` these are its own, then those of `a-b@.service`,
+/// `a-.service`, `a-@c.service` and so on.
 fn drop_in_folders(name: UnitName) -> Vec<String> {
     let mut folders = vec![format!("{}.d", name.full())];
     folders.extend(name.template().map(drop_in_folders).unwrap_or_default());
+
     let stem = name.prefix.strip_suffix('-').unwrap_or(name.prefix);
     if let Some(dash) = stem.rfind('-').filter(|&dash| dash > 0)
         && let Some(prefix) = stem.get(..=dash)
@@ -185,7 +191,7 @@ fn drop_in_folders(name: UnitName) -> Vec<String> {
     folders
 }
 
-/// The files that match `FOLDER/NAME` + `pattern`, sorted by the search path first and by `names` second.
+/// Returns the files that match `FOLDER/NAME` + `pattern`, sorted by the search path first and by `names` second.
 fn search(names: &[String], pattern: &str, disk: &DiskOverlay) -> Vec<File> {
     let mut ranked = Vec::new();
     for name in names {
@@ -196,6 +202,7 @@ fn search(names: &[String], pattern: &str, disk: &DiskOverlay) -> Vec<File> {
             }
         }
     }
+
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, file)| file).collect()
 }

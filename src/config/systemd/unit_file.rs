@@ -1,4 +1,4 @@
-//! One section of a unit's file or drop-in, by the rules of systemd's `conf-parser.c`.
+//! Reads and edits one section of a unit file or drop-in, by the rules of systemd's `conf-parser.c`.
 
 use std::ops::Range;
 
@@ -14,13 +14,13 @@ pub(super) struct UnitFile {
     pub directives: Vec<Directive>,
 }
 
-/// `Name=value`, on one line or several.
+/// A `Name=value` entry of a unit file, which may span several lines.
 #[derive(Clone)]
 pub(super) struct Directive {
     pub file: String,
     pub name: String,
     pub value: Traced,
-    /// Its lines, with the last line break.
+    /// The range of the directive's lines, including the last line break.
     lines: Range<usize>,
 }
 
@@ -41,16 +41,18 @@ impl UnitFile {
         Self { path: path.to_owned(), text, section, directives }
     }
 
-    /// The file with lines added after the last directive called `name`, or else at the end of the section.
+    /// Returns the edit that adds lines after the last directive called `name`, or else at the end of the section.
     pub(super) fn with(&self, name: &str, new: &str) -> FileEdit {
         let text = self.text.text();
         let newline = lines::newline(&text);
         let new = new.replace("\r\n", "\n").replace('\n', newline);
+
         let alike = self.directives.iter().rfind(|directive| directive.name == name);
         let Some(last) = alike.or(self.directives.last()) else {
             let text = lines::ended(&text, newline);
             return self.text.edit(format!("{text}[{}]{newline}{new}{newline}", self.section));
         };
+
         let before = lines::ended(&self.text.part(0..last.lines.end), newline);
         let after = self.text.part(last.lines.end..self.text.len());
         let last = self.written(last);
@@ -61,26 +63,26 @@ impl UnitFile {
         self.text.edit(self.text.with(directive.lines.clone(), ""))
     }
 
-    /// A directive exactly as it is written in the file.
+    /// Returns a directive exactly as it is written in the file.
     pub(super) fn written(&self, directive: &Directive) -> String {
         self.text.part(directive.lines.clone())
     }
 }
 
-/// The section with this name of each file.
+/// Parses the section called `name` in each file.
 pub(super) fn sections(files: &[File], name: &'static str) -> Vec<UnitFile> {
     let read = |file: &File| UnitFile::read(&file.path, file.text.as_deref().unwrap_or(""), name);
     files.iter().map(read).collect()
 }
 
-/// The directives with this name after the last empty one, which resets them.
+/// Returns the directives with this name after the last empty one, which resets them.
 pub(super) fn list<'a>(files: &'a [UnitFile], name: &str) -> Vec<&'a Directive> {
     let all = files.iter().flat_map(|file| &file.directives);
     let all: Vec<_> = all.filter(|directive| directive.name == name).collect();
     all.rsplit(|directive| directive.value.text().is_empty()).next().unwrap_or(&[]).to_vec()
 }
 
-/// The lines without comments. A backslash at the end of a line becomes a blank, and joins it to the next one
+/// Returns the lines without comments. A backslash at the end of a line becomes a blank, and joins it to the next one
 /// that is not a comment.
 fn joined_lines(text: &Traced) -> Vec<(Range<usize>, Traced)> {
     let mut joined = Vec::new();
@@ -95,6 +97,7 @@ fn joined_lines(text: &Traced) -> Vec<(Range<usize>, Traced)> {
         if text.part(line.clone()).trim_start_matches(is_space).starts_with(['#', ';']) {
             continue;
         }
+
         lines = if chars.is_empty() { line.start } else { lines.start }..start;
         chars.extend(line.filter_map(|at| text.copy(at)));
         let backslashes = chars.iter().rev().take_while(|c| c.value == '\\').count();
@@ -105,6 +108,7 @@ fn joined_lines(text: &Traced) -> Vec<(Range<usize>, Traced)> {
             joined.push((lines.clone(), line));
         }
     }
+
     if !chars.is_empty() {
         joined.push((lines.clone(), text.derive(Quoting::Verbatim, lines, chars)));
     }

@@ -6,7 +6,7 @@ use crate::config::text::lines::is_space;
 use crate::config::text::quoting::{Quote, Quoting};
 use crate::config::text::traced::{Char, NOTHING, Traced};
 
-/// What a backslash means.
+/// How backslash escapes are interpreted.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Escapes {
     /// C escapes are decoded, and any other escape is an error. Used for `Environment=`.
@@ -59,6 +59,7 @@ fn read_word(text: &Traced, start: usize, escapes: Escapes) -> Option<(Traced, u
         }
         at += 1;
     }
+
     if escapes != Escapes::Simple {
         return (quote == Quote::None)
             .then(|| (text.derive(Quoting::UnitWord, start..at, chars), at));
@@ -69,7 +70,7 @@ fn read_word(text: &Traced, start: usize, escapes: Escapes) -> Option<(Traced, u
     Some((text.derive(Quoting::SplitWord, start..at, chars), at))
 }
 
-/// What the backslash at `at` and the characters after it stand for.
+/// Decodes the escape sequence that begins with the backslash at `at`.
 fn read_escape(text: &Traced, at: usize, escapes: Escapes) -> Option<Vec<Char>> {
     match (escapes, text.copy(at + 1)) {
         (Escapes::Simple, Some(next)) => Some(vec![Char { at: at..at + 2, ..next }]),
@@ -101,11 +102,13 @@ fn read_c_escape(text: &Traced, at: usize) -> Option<Char> {
         '0'..='3' => (at + 1..at + 4, 8),
         _ => return None,
     };
+
     let whole = at..digits.end;
     let mut code = 0;
     for at in digits {
         code = code * radix + text.get(at)?.to_digit(radix)?;
     }
+
     if code >= 0x80 && !matches!(letter, 'u' | 'U') {
         return Some(Char::unknown("an escaped byte that is not ASCII", whole));
     }

@@ -5,28 +5,28 @@ use crate::config::text::traced::Splice;
 
 pub(in crate::config) const BLANKS: [char; 2] = [' ', '\t'];
 
-/// The whitespace of systemd.
+/// Whether systemd treats a character as whitespace.
 pub(in crate::config) fn is_space(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\n' | '\r')
 }
 
-/// The line ending that a file uses.
+/// Returns the line ending that a file uses.
 pub(in crate::config) fn newline(text: &str) -> &'static str {
     if text.contains("\r\n") { "\r\n" } else { "\n" }
 }
 
-/// What follows the last line break.
+/// Returns the text after the last line break.
 pub(in crate::config) fn last_line(text: &str) -> &str {
     text.rsplit('\n').next().unwrap_or_default()
 }
 
-/// The blanks with which a line begins.
+/// Returns the blanks with which a line begins.
 pub(in crate::config) fn indentation(line: &str) -> &str {
     line.strip_suffix(line.trim_start_matches(BLANKS)).unwrap_or_default()
 }
 
-/// The text prepared for appending a line: its last line ends with a line break, and is not continued by a
-/// backslash.
+/// Returns the text prepared for appending a line: its last line ends with a line break, and is not
+/// continued by a backslash.
 pub(in crate::config) fn ended(text: &str, newline: &str) -> String {
     let mut text = text.to_owned();
     if !text.is_empty() && !text.ends_with('\n') {
@@ -54,6 +54,7 @@ impl Splice {
         let (tail, rest) = self.after.split_once('\n').unwrap_or((&self.after, ""));
         let is_first = head.trim_matches(BLANKS).is_empty();
         let trimmed = self.before.trim_end_matches(BLANKS).to_owned();
+
         if is_first && tail.trim() == "\\" {
             (self.before, self.after) = (trimmed, rest.to_owned());
         } else if is_first && tail.trim().is_empty() {
@@ -86,7 +87,7 @@ impl Splice {
     }
 }
 
-/// The lines without the backslash that continues the last of them. Comments do not count.
+/// Removes the continuation backslash from the last line that is not a comment.
 fn not_continued(text: &str) -> String {
     let mut lines: Vec<String> = text.split_inclusive('\n').map(str::to_owned).collect();
     if let Some(line) = lines.iter_mut().rfind(|line| !line.trim_start().starts_with(['#', ';']))

@@ -12,9 +12,9 @@ pub(in crate::config) enum Quote {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::config) enum Quoting {
     Verbatim,
-    /// `%H` in a unit.
+    /// Unit text in which specifiers such as `%H` are expanded.
     Specifiers,
-    /// `${NAME}` in `ExecStart=`, and `$(NAME)` in a manifest.
+    /// Text in which variables are expanded: `${NAME}` in `ExecStart=` or Compose, and `$(NAME)` in a manifest.
     Variables,
     /// A word of a unit, with the escapes of C.
     UnitWord,
@@ -45,7 +45,7 @@ impl Quote {
 }
 
 impl Quoting {
-    /// Quotes a whole word or value. Uses the quotes `like`, unless the text needs others.
+    /// Quotes a whole word or value in the style `like`, unless the text needs different quotes.
     pub(in crate::config) fn word(self, like: Quote, text: &str) -> String {
         let quote = match (self, like) {
             (Self::Verbatim | Self::Specifiers | Self::Variables, _) => Quote::None,
@@ -60,8 +60,8 @@ impl Quoting {
         format!("{0}{1}{0}", quote.mark(), self.escaped(quote, text))
     }
 
-    /// Quotes a part of the word `whole`, for a position inside `quote`. `None`: the whole word must be quoted
-    /// again.
+    /// Quotes a part of the word `whole`, for a position inside `quote`. Returns `None` if the whole word
+    /// must be quoted again.
     pub(in crate::config) fn within(self, quote: Quote, text: &str, whole: &str) -> Option<String> {
         match (self, quote) {
             _ if text.is_empty() => Some(String::new()),
@@ -79,6 +79,7 @@ impl Quoting {
         }
     }
 
+    /// Whether a text needs no quotes.
     fn is_plain(self, text: &str) -> bool {
         // People also load environment files into a shell, so those get the shell's quotes.
         let signs = match self {

@@ -15,13 +15,14 @@ use crate::config::text::quoting::{Quote, Quoting};
 /// contain this character.
 pub(in crate::config) const NOTHING: char = '\0';
 
+/// Text in which each character can be traced back to its position in a file.
 #[derive(Clone)]
 pub(in crate::config) struct Traced(Rc<Layer>);
 
 struct Layer {
     chars: Vec<Char>,
     parent: Parent,
-    /// Its place in the parent, with its quotes.
+    /// This text's range in its parent, including its quotes.
     raw: Range<usize>,
     quoting: Quoting,
 }
@@ -42,7 +43,7 @@ pub(in crate::config) struct Char {
     pub unknown: Option<&'static str>,
 }
 
-/// A character of a variable's value.
+/// The variable from which a character was expanded, and the character's index in its value.
 #[derive(Clone)]
 pub(in crate::config) struct Reference {
     pub variable: Rc<str>,
@@ -96,7 +97,7 @@ impl Traced {
         Self(Rc::new(Layer { chars, parent, raw: 0..0, quoting: Quoting::Verbatim }))
     }
 
-    /// The text that a parser has produced from the range `raw` of this text.
+    /// Creates a child layer from the `chars` that a parser produced from the range `raw` of this text.
     pub(in crate::config) fn derive(
         &self,
         quoting: Quoting,
@@ -117,13 +118,13 @@ impl Traced {
         self.derive(Quoting::Verbatim, range, chars)
     }
 
-    /// A copy of a character, for use in the next layer.
+    /// Returns a copy of a character, for use in the next layer.
     pub(in crate::config) fn copy(&self, at: usize) -> Option<Char> {
         let c = self.chars().get(at)?;
         Some(Char { unknown: c.unknown, ..Char::new(c.value, at..at + 1) })
     }
 
-    /// The file in which it is written. For a variable's value, that is the file with the reference.
+    /// Returns the file in which this text is written. For an expanded variable, that is the file with the reference.
     pub(in crate::config) fn path(&self) -> &str {
         match &self.0.parent {
             Parent::File(path) => path,
@@ -143,7 +144,7 @@ impl Traced {
         self.chars().len()
     }
 
-    /// The first position from `start` on with such a character, or the end.
+    /// Returns the first position from `start` on whose character satisfies `is_wanted`, or else the length.
     pub(in crate::config) fn find(&self, start: usize, is_wanted: impl Fn(char) -> bool) -> usize {
         (start..self.len()).find(|&at| self.get(at).is_some_and(&is_wanted)).unwrap_or(self.len())
     }
@@ -156,22 +157,23 @@ impl Traced {
         range.filter_map(|at| self.get(at)).filter(|&c| c != NOTHING).collect()
     }
 
-    /// The text with `new` in place of `range`.
+    /// Returns the text with `new` in place of `range`.
     pub(in crate::config) fn with(&self, range: Range<usize>, new: &str) -> String {
         format!("{}{new}{}", self.part(0..range.start), self.part(range.end..self.len()))
     }
 
-    /// The edit that gives its file this text.
+    /// Returns the edit that replaces the whole source file with `text`.
     pub(in crate::config) fn edit(&self, text: String) -> FileEdit {
         FileEdit { path: self.path().to_owned(), text }
     }
 
-    /// The name before the first `=`, and the value after it.
+    /// Splits `NAME=value` at the first `=`.
     pub(in crate::config) fn assignment(&self) -> Option<(String, Self)> {
         let equals = self.find(0, |c| c == '=');
         (equals < self.len()).then(|| (self.part(0..equals), self.slice(equals + 1..self.len())))
     }
 
+    /// Describes the first construct in the text that only the host can evaluate, if there is one.
     pub(in crate::config) fn unknown(&self) -> Option<&'static str> {
         self.chars().iter().find_map(|c| c.unknown)
     }
@@ -182,12 +184,12 @@ impl Traced {
             && self.chars().iter().all(|c| c.value == NOTHING && c.quote == Quote::None)
     }
 
-    /// Whether it was written without quotes or escapes.
+    /// Whether the text was written without quotes or escapes.
     pub(in crate::config) fn is_verbatim(&self) -> bool {
         self.0.raw.len() == self.len()
     }
 
-    /// The first kind of quote that it was written with.
+    /// Returns the first kind of quote that the text was written with.
     pub(in crate::config) fn quote(&self) -> Quote {
         self.chars()
             .iter()
@@ -196,7 +198,7 @@ impl Traced {
             .unwrap_or(Quote::None)
     }
 
-    /// The variable that a replacement of `range` would change.
+    /// Returns the variable that a replacement of `range` would change.
     pub(in crate::config) fn variable_at(
         &self,
         range: Range<usize>,
@@ -205,11 +207,12 @@ impl Traced {
         self.replace(range, "", follows).into_variable()
     }
 
-    /// The variable that adding words after this one would change.
+    /// Returns the variable that adding words after this one would change.
     pub(in crate::config) fn variable_with_words(&self, follows: Follows) -> Option<String> {
         self.add_words(&["word".to_owned()], follows).into_variable()
     }
 
+    /// Replaces `range` with `new`, quoting it for each parent layer until it reaches a file or a variable.
     pub(in crate::config) fn replace(
         &self,
         range: Range<usize>,
@@ -229,6 +232,7 @@ impl Traced {
                 });
             }
         };
+
         if let Some((name, range)) = self.followed(&range, follows) {
             return Replacement::Variable { name, range, new: new.to_owned() };
         }
@@ -240,11 +244,13 @@ impl Traced {
         if !self.is_quoted_at(&at, follows) {
             return parent.replace(at, &new, follows);
         }
+
         if let Some(quoted) =
             quote.and_then(|quote| self.0.quoting.within(quote, &new, &self.text()))
         {
             return parent.replace(at, &quoted, follows);
         }
+
         let whole = self.0.quoting.word(self.quote(), &self.with(wide, &new));
         parent.replace(self.0.raw.clone(), &whole, follows)
     }
@@ -265,10 +271,12 @@ impl Traced {
         let Parent::Text(parent) = &self.0.parent else {
             return self.replace(self.len()..self.len(), &words.join(" "), follows);
         };
+
         let mut words = words.to_vec();
         if self.is_quoted_at(&self.0.raw, follows) {
             words = words.iter().map(|word| self.0.quoting.word(Quote::None, word)).collect();
         }
+
         if !self.is_word(follows) {
             return parent.add_words(&words, follows);
         }
@@ -278,7 +286,7 @@ impl Traced {
         parent.replace(self.0.raw.end..self.0.raw.end, &format!(" {}", words.join(" ")), follows)
     }
 
-    /// The variable from which all of `range` comes, and the corresponding range in its value.
+    /// Returns the variable from which all of `range` comes, and the corresponding range in its value.
     fn followed(&self, range: &Range<usize>, follows: Follows) -> Option<(String, Range<usize>)> {
         // An insertion belongs to the character before it.
         let last = self.chars().get(range.end.checked_sub(1)?)?;
@@ -300,8 +308,8 @@ impl Traced {
         start..end
     }
 
-    /// The corresponding range in the parent, and its quote if the range begins and ends in the same kind of
-    /// quote.
+    /// Returns the corresponding range in the parent, and its quote if the range begins and ends in the
+    /// same kind of quote.
     fn in_parent(&self, range: &Range<usize>) -> (Range<usize>, Option<Quote>) {
         let first = self.chars().get(range.start);
         let last = range.end.checked_sub(1).and_then(|at| self.chars().get(at));
@@ -348,6 +356,7 @@ fn without_needless_marks(chars: Vec<Char>) -> Vec<Char> {
         before.is_none_or(|&c| " \t=\"'".contains(c))
             && after.is_none_or(|&c| " \t;\"'".contains(c))
     };
+
     let kept = chars.into_iter().enumerate().filter(|(at, c)| c.value != NOTHING || is_needed(*at));
     kept.map(|(_, c)| c).collect()
 }

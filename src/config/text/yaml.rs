@@ -13,7 +13,7 @@ pub(in crate::config) use edit::{double_quoted, inline, string};
 
 /// The nesting limit. A manifest has about ten levels.
 const MAX_DEPTH: usize = 64;
-/// The limit for a document with its aliases expanded, which can grow exponentially.
+/// The maximum number of nodes in a document with its aliases expanded, which can grow exponentially.
 const MAX_NODES: usize = 50_000;
 
 pub(in crate::config) struct YamlDocument<'t> {
@@ -43,7 +43,7 @@ pub(in crate::config) enum Content {
         fields: Vec<Field>,
         is_flow: bool,
     },
-    /// `*name`. It shows no text, items or fields, so that no edit reaches the anchor through it.
+    /// An alias, `*name`. It exposes no text, items or fields, so that no edit reaches the anchor through it.
     Alias(Rc<Node>),
 }
 
@@ -69,7 +69,7 @@ pub(in crate::config) enum Error {
 }
 
 impl<'t> YamlDocument<'t> {
-    /// Reads the first document. Go ignores the others.
+    /// Parses the first YAML document. Go's parser ignores the others.
     pub(in crate::config) fn read(text: &'t str) -> Result<Self, Error> {
         Ok(Self { text, root: Reader::new(text, None).document()?.unwrap_or_default() })
     }
@@ -88,7 +88,7 @@ impl<'t> YamlDocument<'t> {
 }
 
 impl Node {
-    /// The value of a field. If two fields have the same name, the last one wins.
+    /// Returns the value of a field. If two fields have the same name, the last one wins.
     pub(in crate::config) fn get(&self, name: &str) -> Option<&Self> {
         self.fields().iter().rfind(|field| field.name() == name).map(|field| &field.value)
     }
@@ -111,7 +111,7 @@ impl Node {
         }
     }
 
-    /// The items of a field that may be absent.
+    /// Returns the items of the list in a field, or an empty slice if there is no such list.
     pub(in crate::config) fn list(&self, name: &str) -> &[Self] {
         self.get(name).map_or(&[], Self::items)
     }
@@ -135,7 +135,7 @@ impl Node {
         self.plain().and_then(integer)
     }
 
-    /// The text of a scalar that is neither a number nor a boolean.
+    /// Returns the text of a scalar that is neither a number nor a boolean.
     pub(in crate::config) fn string(&self) -> Option<&str> {
         self.text().filter(|_| self.plain().is_none_or(is_string))
     }
@@ -177,7 +177,7 @@ impl Error {
 struct Reader<'t> {
     text: &'t str,
     parser: Parser<'t, StrInput<'t>>,
-    /// `None`: aliases and merge keys are refused.
+    /// The anchors seen so far, by id. `None` if aliases and merge keys are refused.
     anchors: Option<BTreeMap<usize, Anchor>>,
     /// The number of nodes so far, with aliases expanded.
     nodes: usize,
@@ -219,6 +219,7 @@ impl<'t> Reader<'t> {
         if event.tag().is_some() {
             return Err(Error::Unsupported("a YAML tag"));
         }
+
         let (anchor_id, nodes_before) = (event.anchor_id(), self.nodes);
         self.nodes += 1;
         let content = match event {
@@ -243,6 +244,7 @@ impl<'t> Reader<'t> {
             }
             _ => self.alias(&event)?,
         };
+
         let node = Node { range, content };
         if let Some((anchors, id)) = self.anchors.as_mut().zip(anchor_id) {
             anchors.insert(

@@ -1,4 +1,4 @@
-//! The file of `--env-file`. A value is the rest of its line: quotes, backslashes and blanks are part of it.
+//! Reads and edits a file of `--env-file`. A value is the rest of its line, including quotes, backslashes and blanks.
 
 use std::ops::Range;
 
@@ -13,9 +13,9 @@ pub(in crate::config::systemd) struct EnvFile {
 
 pub(in crate::config::systemd) struct Line {
     pub name: String,
-    /// `None`: the engine passes its own variable on.
+    /// The value. `None` if the line has only a name, so that the engine passes on its own variable.
     pub value: Option<Traced>,
-    /// Its position, with the line break.
+    /// The line's range in the file, including the line break.
     range: Range<usize>,
 }
 
@@ -33,9 +33,11 @@ impl EnvFile {
             let range = start..text.len().min(end + 1);
             start = range.end;
             number += 1;
+
             if line.text().is_empty() || line.get(0) == Some('#') {
                 continue;
             }
+
             let (name, value) = line.assignment().unzip();
             let name = name.unwrap_or_else(|| line.text());
             if name.is_empty() || name.contains(BLANKS) {
@@ -47,7 +49,7 @@ impl EnvFile {
         Ok(Self { text, lines })
     }
 
-    /// The file with one more line.
+    /// Returns the edit that appends a variable to the file.
     pub(in crate::config::systemd) fn with(&self, name: &str, value: &str) -> FileEdit {
         let text = self.text.text();
         let newline = lines::newline(&text);
@@ -55,7 +57,7 @@ impl EnvFile {
         self.text.edit(format!("{text}{ending}{name}={value}{newline}"))
     }
 
-    /// The file without the last value of a variable.
+    /// Returns the edit that removes the last assignment to a variable, if there is one.
     pub(in crate::config::systemd) fn without(&self, name: &str) -> Option<FileEdit> {
         let last = self.lines.iter().rfind(|line| line.name == name && line.value.is_some())?;
         Some(self.text.edit(self.text.with(last.range.clone(), "")))

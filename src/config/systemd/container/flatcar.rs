@@ -8,7 +8,7 @@ use crate::config::text::traced::Traced;
 use crate::config::{ContainerSpec, Engine, File, Key, Mount, program_names};
 
 pub(in crate::config::systemd) const ENGINE: &str = "/usr/bin/docker";
-/// The whole image. It overrides the repository and the tag.
+/// The variable that holds the full image name. It overrides the repository and the tag.
 pub(in crate::config::systemd) const IMAGE: &str = "ETCD_IMAGE";
 pub(in crate::config::systemd) const TAG: &str = "ETCD_IMAGE_TAG";
 
@@ -20,6 +20,7 @@ pub(in crate::config::systemd) fn is_wrapper(path: &str) -> bool {
     matches!(rest, Some("flatcar/etcd-wrapper" | "coreos/etcd-wrapper"))
 }
 
+/// Describes the container that `etcd-wrapper` would create from these arguments and variables.
 pub(in crate::config::systemd) fn container(
     wrapper: Option<&File>,
     arguments: &[String],
@@ -30,6 +31,7 @@ pub(in crate::config::systemd) fn container(
     if !wrapper.and_then(program_names::script).is_some_and(|text| text.contains("docker run")) {
         return Err("`etcd-wrapper` is missing, or does not use Docker".to_owned());
     }
+
     for (name, variable) in &outside.variables {
         if variable.value.text().contains(['\n', '\r']) {
             return Err(format!("`{name}` has a line break, which `etcd-wrapper` cannot pass on"));
@@ -38,12 +40,14 @@ pub(in crate::config::systemd) fn container(
             return Err(format!("`{name}` has {what}"));
         }
     }
+
     let needed =
         |name| value(outside, name).ok_or_else(|| format!("`etcd-wrapper` needs `{name}`"));
     let image = match value(outside, IMAGE) {
         Some(image) => image,
         None => before_tag(outside) + &needed(TAG)?,
     };
+
     let mut spec = ContainerSpec {
         engine: Engine::Docker,
         name: Some("etcd-member".to_owned()),
@@ -62,6 +66,7 @@ pub(in crate::config::systemd) fn container(
     for path in ["/run", "/usr/share/ca-certificates"] {
         spec.mounts.push(Mount { host: path.to_owned(), container: path.to_owned() });
     }
+
     Ok(Container {
         spec,
         image,
@@ -72,16 +77,17 @@ pub(in crate::config::systemd) fn container(
     })
 }
 
-/// The repository, with its colon.
+/// Returns the image's repository, followed by a colon.
 pub(in crate::config::systemd) fn before_tag(outside: &Environment) -> String {
     outside.text("ETCD_IMAGE_URL").unwrap_or_default() + ":"
 }
 
-/// For the wrapper, an empty variable is not set.
+/// Returns a variable's value, unless it is empty: the wrapper treats an empty variable as unset.
 pub(in crate::config::systemd) fn value(outside: &Environment, name: &str) -> Option<String> {
     outside.text(name).filter(|value| !value.is_empty())
 }
 
+/// Returns the variables that etcd gets in the container, without those that only configure the wrapper.
 fn inside(outside: &Environment, arguments: &[String]) -> Environment {
     let mut inside = Environment { files: Vec::new(), ..outside.clone() };
     inside.variables.retain(|name, _| {
@@ -89,6 +95,7 @@ fn inside(outside: &Environment, arguments: &[String]) -> Environment {
             && !name.starts_with("RKT_")
             && !matches!(name.as_str(), "ETCD_USER" | "ETCD_SSL_DIR" | "ETCD_OPTS")
     });
+
     if arguments.iter().any(|word| word.starts_with("--name") || word.starts_with("-name")) {
         inside.variables.remove(Key::NAME.as_str());
     }

@@ -1,4 +1,4 @@
-//! The values of `--volume`, `--mount` and `--tmpfs`.
+//! Parses the values of `--volume`, `--mount` and `--tmpfs`.
 
 use crate::config::disk_overlay::{absolute, cleaned};
 use crate::config::systemd::container::run_command::RunCommand;
@@ -25,16 +25,18 @@ pub(super) fn add_all(
             _ => return Err("a `--volume` is not `SOURCE:TARGET[:OPTIONS]`".to_owned()),
         }
     }
+
     for mount in run.values("mount") {
         add_mount(spec, &mount, directory)?;
     }
+
     for tmpfs in run.values("tmpfs") {
         add_anonymous(spec, tmpfs.split(':').next().unwrap_or_default());
     }
     Ok(())
 }
 
-/// Adds a path of the host, or a named volume.
+/// Adds a bind mount to `spec` if `source` is a path, and otherwise a named volume.
 pub(super) fn add(spec: &mut ContainerSpec, source: &str, target: &str, directory: &str) {
     let container = cleaned(target);
     if source.starts_with(['/', '.']) {
@@ -52,6 +54,7 @@ fn add_mount(spec: &mut ContainerSpec, mount: &str, directory: &str) -> Result<(
     if field(&["subpath", "volume-subpath"]).is_some() {
         return Err(PART.to_owned());
     }
+
     let target = field(&["target", "destination", "dst", "dest"]).filter(|_| !mount.contains('"'));
     let target = target.ok_or("a `--mount` has quotes, or no target")?;
     let source = field(&["source", "src"]).filter(|source| !source.is_empty());

@@ -21,12 +21,13 @@ const WITH_VALUE: &str = "\
     systemd timeout tmpfs tz uidmap ulimit umask unsetenv user userns uts volume volume-driver \
     volumes-from workdir";
 
-/// `None`: the option is not known.
+/// Whether an option takes a value. Returns `None` if the option is unknown.
 pub(super) fn takes_value(name: &str) -> Option<bool> {
     let is_in = |list: &str| list.split(' ').any(|known| known == name);
     if is_in(WITH_VALUE) { Some(true) } else { is_in(WITHOUT_VALUE).then_some(false) }
 }
 
+/// Returns the long name of a one-letter option.
 pub(super) fn of_letter(letter: char) -> Option<&'static str> {
     Some(match letter {
         'a' => "attach",
@@ -48,7 +49,8 @@ pub(super) fn of_letter(letter: char) -> Option<&'static str> {
     })
 }
 
-/// What an option does, if the unit's files then no longer tell what etcd gets.
+/// Describes an option's effect if it is unsupported, because the unit's files then do not fully describe
+/// etcd's container.
 pub(super) fn unknown_effect(name: &str, value: &str) -> Option<&'static str> {
     Some(match name {
         "volumes-from" => "takes the mounts of another container",

@@ -9,7 +9,7 @@ use crate::config::systemd::words::{self, Escapes};
 use crate::config::text::traced::Traced;
 use crate::config::{Engine, File, Files, program_names};
 
-/// If several have a file of the same name, the first folder wins.
+/// The directories in which podman looks for quadlets. If several have a file of the same name, the first wins.
 const FOLDERS: [&str; 4] = [
     "/run/containers/systemd",
     "/etc/containers/systemd",
@@ -17,7 +17,7 @@ const FOLDERS: [&str; 4] = [
     "/usr/share/containers/systemd",
 ];
 
-/// The keys whose value becomes that of an option as it is.
+/// The quadlet keys whose value is passed unchanged to a `podman run` option, each with that option.
 const OPTIONS: [(&str, &str); 15] = [
     ("AddHost", "add-host"),
     ("ContainerName", "name"),
@@ -39,9 +39,9 @@ const OPTIONS: [(&str, &str); 15] = [
 /// The source of a unit that podman generates.
 pub(in crate::config::systemd) struct QuadletSource {
     pub path: String,
-    /// Its file and its drop-ins, in the order in which they apply.
+    /// The `.container` file and its drop-ins, in the order in which they apply.
     pub files: Vec<File>,
-    /// The `[Container]` section of each.
+    /// The `[Container]` section of each file.
     pub sections: Vec<UnitFile>,
     stem: String,
 }
@@ -56,6 +56,7 @@ impl QuadletSource {
         let path = files.first()?.path.clone();
         let sections = sections(&files, "Container");
         let source = Self { path, files, sections, stem: stem.to_owned() };
+
         let is_renamed =
             source.list("ServiceName").last().is_some_and(|name| name.value.text() != stem);
         (!is_renamed).then_some(source)
@@ -73,7 +74,7 @@ impl QuadletSource {
             || lines.any(|line| program_names::mentions_etcd(&line.value.text()))
     }
 
-    /// The command that podman generates, as far as it matters to etcd.
+    /// Builds the `podman run` command that podman generates, with only the options that matter to etcd.
     pub(in crate::config::systemd) fn command(
         &self,
         expand: Expand,
@@ -83,6 +84,7 @@ impl QuadletSource {
         if matches!(image.text().rsplit_once('.'), Some((_, "image" | "build"))) {
             return Err("`Image=` names another quadlet, and not the image itself".to_owned());
         }
+
         let mut global = split(&self.list("GlobalArgs"), expand)?;
         run_command::skip_global_options(Engine::Podman, &mut global)?;
 
@@ -94,6 +96,7 @@ impl QuadletSource {
         if run_command::next(&mut more).is_some() {
             return Err("`PodmanArgs=` has a word that is not an option".to_owned());
         }
+
         let rest = split(self.list("Exec").pop().as_slice(), expand)?;
         Ok(RunCommand::new(Engine::Podman, options, image, rest))
     }
@@ -102,16 +105,19 @@ impl QuadletSource {
         if self.values("EnvironmentHost", expand).pop().is_some_and(|value| is_yes(&value.text())) {
             return Err("`EnvironmentHost=` passes every variable on".to_owned());
         }
+
         let mut options = Vec::new();
         for (key, name) in OPTIONS {
             options.extend(self.values(key, expand).iter().map(|value| option(name, value)));
         }
+
         options.extend(
             split(&self.list("Environment"), expand)?.iter().map(|word| option("env", word)),
         );
         for word in split(&self.list("EnvironmentFile"), expand)? {
             options.push(derived("env-file", &word, &absolute(self.folder(), &word.text())));
         }
+
         for word in self.values("Volume", expand) {
             options.push(match word.text().split_once(':') {
                 Some((source, rest)) => {
@@ -128,6 +134,7 @@ impl QuadletSource {
             let fields: Vec<_> = word.text().split(',').map(resolve).collect();
             options.push(derived("mount", &word, &fields.join(",")));
         }
+
         if let Some(user) = self.values("User", expand).pop() {
             options.push(match self.values("Group", expand).pop() {
                 Some(group) => derived("user", &user, &format!("{}:{}", user.text(), group.text())),
@@ -137,7 +144,7 @@ impl QuadletSource {
         Ok(options)
     }
 
-    /// The values of a key that podman does not split into words.
+    /// Returns the values of a key that podman does not split into words.
     fn values(&self, name: &str, expand: Expand) -> Vec<Traced> {
         self.list(name).into_iter().flat_map(|line| expand(&unquoted(&line.value))).collect()
     }
@@ -147,6 +154,7 @@ impl QuadletSource {
         if source.starts_with(['.', '/']) {
             return absolute(self.folder(), source);
         }
+
         let Some(stem) = source.strip_suffix(".volume") else { return source.to_owned() };
         let sections = sections(&with_drop_ins(stem, "volume", disk), "Volume");
         let name = unit_file::list(&sections, "VolumeName").pop();
@@ -158,12 +166,13 @@ impl QuadletSource {
     }
 }
 
-/// `STEM.KIND` and its drop-ins, or nothing if there is no such file.
+/// Returns the file `STEM.KIND` and its drop-ins, or an empty list if there is no such file.
 fn with_drop_ins(stem: &str, kind: &str, disk: &DiskOverlay) -> Vec<File> {
     let stem = Files::literal(stem);
     let Some(main) = search(&format!("{stem}.{kind}"), disk).into_iter().next() else {
         return Vec::new();
     };
+
     let prefixes = stem.rmatch_indices(['-', '@']).filter_map(|(at, _)| stem.get(..=at));
     let names = [stem.as_str()].into_iter().chain(prefixes).map(|name| format!("{name}.{kind}"));
     let mut by_name = BTreeMap::new();
@@ -172,6 +181,7 @@ fn with_drop_ins(stem: &str, kind: &str, disk: &DiskOverlay) -> Vec<File> {
             by_name.entry(file_name(&file.path).to_owned()).or_insert(file);
         }
     }
+
     let drop_ins = by_name.into_values().filter(|file| file.real_path != "/dev/null");
     [main].into_iter().chain(drop_ins).collect()
 }
@@ -207,7 +217,7 @@ fn option(name: &str, word: &Traced) -> RunOption {
     RunOption::new(name, word, Some(word.clone()))
 }
 
-/// An option whose value podman computes, and which is therefore never edited.
+/// Creates an option whose value podman computes, and which is therefore never edited.
 fn derived(name: &str, word: &Traced, value: &str) -> RunOption {
     RunOption::new(name, word, Some(Traced::file(word.path(), value)))
 }

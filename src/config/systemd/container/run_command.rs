@@ -17,18 +17,18 @@ pub(in crate::config::systemd) struct RunCommand {
     pub image: Traced,
     /// The word after the image, unless it is a flag.
     pub command: Option<Traced>,
-    /// The words after those, including a placeholder for each empty variable.
+    /// The words after the image and `command`, including a placeholder for each empty variable.
     pub arguments: Vec<Traced>,
 }
 
 #[derive(Clone)]
 pub(in crate::config::systemd) struct RunOption {
-    /// Its long name, without dashes.
+    /// The option's long name, without leading dashes.
     pub name: String,
     pub value: Option<Traced>,
-    /// The word with the name.
+    /// The word that holds the option's name.
     pub first: Traced,
-    /// The word with the value, which may be the same.
+    /// The word that holds the option's value, which may be the same as `first`.
     pub last: Traced,
 }
 
@@ -52,6 +52,7 @@ impl RunCommand {
             };
             return Err(format!("the unit runs `{engine} {text}`, {why}"));
         }
+
         let options = read_options(engine, &mut words)?;
         let image = next(&mut words).ok_or_else(|| format!("`{engine} run` names no image"))?;
         Ok(Self { verb: Some(verb), ..Self::new(engine, options, image, words) })
@@ -67,7 +68,7 @@ impl RunCommand {
         Self { engine, verb: None, options, image, command, arguments: rest.into() }
     }
 
-    /// Refuses a container that is no etcd server, or that its words do not describe in full.
+    /// Fails if the container is not an etcd server, or if the command line does not fully describe it.
     pub(super) fn verify(&self) -> Result<(), String> {
         let words = self.options.iter().flat_map(|option| [&option.first, &option.last]);
         if let Some(what) =
@@ -75,6 +76,7 @@ impl RunCommand {
         {
             return Err(format!("an argument of `{} run` has {what}", self.engine));
         }
+
         if self.is_proxy() {
             return Err("the container runs a proxy, which is not a member".to_owned());
         }
@@ -93,6 +95,7 @@ impl RunCommand {
         if self.entrypoint().is_some() && self.command.is_some() {
             return Err("the first argument of etcd is not a flag".to_owned());
         }
+
         for RunOption { name, value, .. } in &self.options {
             let value = value.as_ref().map(Traced::text).unwrap_or_default();
             if let Some(effect) = option_names::unknown_effect(name, &value) {
@@ -154,7 +157,7 @@ impl RunCommand {
         last.is_some_and(|last| last.value.as_ref().is_none_or(|value| Key::is_true(&value.text())))
     }
 
-    /// podman also takes a list in JSON.
+    /// Returns the value of `--entrypoint`. podman also accepts a JSON list, so a list of one word is unwrapped.
     pub(super) fn entrypoint(&self) -> Option<String> {
         let text = self.last("entrypoint")?;
         Some(serde_json::from_str::<[String; 1]>(&text).map_or(text, |[program]| program))
@@ -171,13 +174,13 @@ impl RunCommand {
 }
 
 impl RunOption {
-    /// An option that is written as one word.
+    /// Creates an option that is written as one word.
     pub(super) fn new(name: &str, word: &Traced, value: Option<Traced>) -> Self {
         Self { name: name.to_owned(), value, first: word.clone(), last: word.clone() }
     }
 }
 
-/// Takes the options before `run` from the front.
+/// Consumes the options before `run`. Fails if one of them may select a different engine.
 pub(super) fn skip_global_options(
     engine: Engine,
     words: &mut VecDeque<Traced>,
@@ -203,7 +206,7 @@ pub(super) fn skip_global_options(
     Ok(())
 }
 
-/// Takes the options before the image from the front.
+/// Consumes and parses the options before the image.
 pub(super) fn read_options(
     engine: Engine,
     words: &mut VecDeque<Traced>,
@@ -213,6 +216,7 @@ pub(super) fn read_options(
         if first.text() == "--" {
             break;
         }
+
         let in_word = options_in(&first).map_err(|name| {
             format!("`{engine} run` has the unknown option `{name}`, which may take a value")
         })?;
@@ -228,7 +232,7 @@ pub(super) fn read_options(
     Ok(options)
 }
 
-/// The options in a word such as `--name=a`, `-it` or `-eA=1`. The error is an unknown option.
+/// Parses the options in a word such as `--name=a`, `-it` or `-eA=1`. The error is the name of an unknown option.
 fn options_in(word: &Traced) -> Result<Vec<RunOption>, String> {
     if let Some(long) = word.text().strip_prefix("--") {
         let name = long.split('=').next().unwrap_or_default();
@@ -239,6 +243,7 @@ fn options_in(word: &Traced) -> Result<Vec<RunOption>, String> {
         }
         return Ok(vec![RunOption::new(name, word, value)]);
     }
+
     let mut options = Vec::new();
     for (at, letter) in word.chars().iter().enumerate().skip(1) {
         let name =
@@ -258,6 +263,7 @@ pub(super) fn next(words: &mut VecDeque<Traced>) -> Option<Traced> {
     next_if(words, |_| true)
 }
 
+/// Consumes the next word if `is_wanted` accepts it, skipping the placeholders of empty variables.
 fn next_if(words: &mut VecDeque<Traced>, is_wanted: impl Fn(&str) -> bool) -> Option<Traced> {
     let (at, word) = words.iter().enumerate().find(|(_, word)| !word.vanishes())?;
     if is_wanted(&word.text()) { words.drain(..=at).next_back() } else { None }

@@ -19,21 +19,21 @@ use crate::config::{
     Write, verify_faults,
 };
 
-/// A unit as it was last read.
+/// A unit with its variables and etcd's settings, as parsed after the latest edit.
 struct ParsedService<'a> {
     unit: LoadedUnit<'a>,
     environment: Environment,
     start: EtcdStart,
 }
 
-/// The next change for one write.
+/// Computes the next file edit that writing one setting needs.
 struct EditStep<'a> {
     parsed: &'a ParsedService<'a>,
     write: &'a Write,
 }
 
 impl Service {
-    /// The edits that write these settings, in an order in which they are safe to write.
+    /// Returns the edits that write these settings, in an order in which they are safe to write.
     pub(crate) fn edit(
         names: &[String],
         manager: &Manager,
@@ -45,22 +45,26 @@ impl Service {
         let (stored, faults) = (parsed.start.stored.clone(), parsed.start.faults.clone());
         let mut carriers = parsed.start.command.exec_start.references.clone();
         let container = parsed.container().cloned();
+
         for write in writes {
             for step in 0..MAX_STEPS {
                 if write.is_done(&parsed.start.stored, step) {
                     break;
                 }
+
                 parsed.verify_place(write)?;
                 let edit = EditStep { parsed: &parsed, write }.edit();
                 let edit = edit.ok_or_else(|| write.without_effect())??;
                 if edit.path != write.place.file {
                     return Err(write.without_effect());
                 }
+
                 let old = parsed.file(&edit.path);
                 disk.write(edit, old)?;
                 parsed = ParsedService::new(names, manager, &disk)
                     .map_err(|_| write.without_effect())?;
             }
+
             if parsed.container() != container.as_ref() {
                 let why = format!(
                     "changing `{}` would also change the container's mounts or options",
@@ -69,6 +73,7 @@ impl Service {
                 return Err(NotUnderstood::new(&write.place.file, why));
             }
         }
+
         // A variable becomes a setting of its own when its last reference is overwritten.
         carriers.retain(|name| !stored.settings.contains_key(name.as_str()));
         stored.verify(&parsed.start.stored, writes, &carriers)?;
@@ -99,11 +104,12 @@ impl<'a> ParsedService<'a> {
         self.start.command.exec_start.container.as_ref().map(|container| &container.spec)
     }
 
-    /// Refuses a write that its place cannot take.
+    /// Fails if the target file cannot hold the value, or is a quadlet file that must not be edited.
     fn verify_place(&self, write: &Write) -> Result<(), NotUnderstood> {
         let Write { key, place, .. } = write;
         let has_lines = write.wanted().is_some_and(|value| value.contains(['\n', '\r']));
         let is_of_quadlet = self.unit.quadlet.is_some() && self.unit.file(&place.file).is_some();
+
         let why = if has_lines && place.syntax == Syntax::EnvFile {
             format!("`{key}` has a line break, which a file of `--env-file` cannot hold")
         } else if is_of_quadlet && !self.unit.may_edit(&place.file) {
@@ -125,7 +131,7 @@ impl<'a> ParsedService<'a> {
 }
 
 impl EditStep<'_> {
-    /// `None`: the write names a place that does not belong to this unit.
+    /// Returns the next edit, or `None` if the setting cannot be written at the requested location in this unit.
     fn edit(&self) -> Option<Result<FileEdit, NotUnderstood>> {
         let EtcdStart { command, config, .. } = &self.parsed.start;
         let Write { key, place, .. } = self.write;
@@ -134,6 +140,7 @@ impl EditStep<'_> {
             Syntax::ExecStart | Syntax::Assignment | Syntax::EnvOption | Syntax::Image
         ) && self.parsed.unit.quadlet.is_none()
             && !command.exec_start.is_script(&place.file);
+
         let edit = match (&place.syntax, command.flags.last(key)) {
             (Syntax::ConfigFile, _) => return Some(config.as_ref()?.edit(self.write)),
             _ if is_in_command && command.exec_start.directive.file != place.file => {
@@ -166,6 +173,7 @@ impl EditStep<'_> {
         Some(self.add_to_unit("ExecStart", &format!("ExecStart=\n{}", written.trim())))
     }
 
+    /// Changes or removes a `NAME=value` assignment before the program.
     fn change_assignment(&self) -> Option<FileEdit> {
         let variables = &self.parsed.start.command.exec_start.environment.variables;
         let Variable { value, origin: VariableOrigin::Command { word }, .. } =
@@ -173,6 +181,7 @@ impl EditStep<'_> {
         else {
             return None;
         };
+
         let is_also_in_unit = self.parsed.environment.text(self.write.key.as_str()).is_some();
         match self.write.wanted() {
             None if !is_also_in_unit => self.remove(word),
@@ -203,6 +212,7 @@ impl EditStep<'_> {
         let command = &self.parsed.start.command;
         let follows = self.follows();
         let words = command.flags.arguments_for(&self.write.key.flag()?, self.write.wanted()?);
+
         let variable = self.write.place.syntax.variable();
         let owner =
             |word: &Traced| word.variable_with_words(&|name| variable.is_none_or(|v| v == name));
@@ -222,6 +232,7 @@ impl EditStep<'_> {
             let change = start.program_word.add_words(&words, &follows);
             return self.apply(change, |splice| splice.on_next_line(" \\", "  ").into_edit());
         };
+
         let change = command.arguments.get(last.last_index())?.add_words(&words, &follows);
         let before = self.splice(command.arguments.get(last.index)?.remove_word(&follows));
         self.apply(change, |splice| match before {
@@ -247,6 +258,7 @@ impl EditStep<'_> {
         let VariableOrigin::Unit { directive, word } = &variable.origin else {
             return Some(self.environment_file()?.without(name));
         };
+
         // Remove the whole line, because an empty `Environment=` would reset all earlier ones.
         if self.parsed.unit.words_of(directive).len() == 1 {
             return Some(self.parsed.unit.file(&directive.file)?.without(directive));
@@ -258,6 +270,7 @@ impl EditStep<'_> {
         if !self.is_in_unit() {
             return Some(self.environment_file()?.with(name, value));
         }
+
         let lines = self.parsed.unit.list("Environment");
         let last = lines.into_iter().rfind(|line| line.file == self.write.place.file);
         let like = last.and_then(|last| Quote::opened_by(last.value.get(0)?));
@@ -282,7 +295,7 @@ impl EditStep<'_> {
         self.remove_both(word, word)
     }
 
-    /// Removes two words that follow each other.
+    /// Removes two consecutive words, such as a flag and its value.
     fn remove_both(&self, first: &Traced, last: &Traced) -> Option<FileEdit> {
         let follows = self.follows();
         let change = match (first.remove_word(&follows), last.remove_word(&follows)) {
@@ -312,6 +325,7 @@ impl EditStep<'_> {
         self.splice(change).map(finish)
     }
 
+    /// Resolves a change to a range of a file, following a variable to its definition in the target file.
     fn splice(&self, change: Replacement) -> Option<Splice> {
         match change {
             Replacement::File(splice) => Some(splice),
@@ -327,6 +341,7 @@ impl EditStep<'_> {
         if new.is_empty() { value.trim_matches(BLANKS).to_owned() } else { value }
     }
 
+    /// Returns a variable if the target file of this write defines it.
     fn variable_in_place(&self, name: &str) -> Option<&Variable> {
         let variable = self.parsed.environment.variables.get(name);
         variable.filter(|variable| variable.file == self.write.place.file)
@@ -338,6 +353,7 @@ impl EditStep<'_> {
         EnvironmentFile::read(path, text.unwrap_or_default()).ok()
     }
 
+    /// Returns a predicate for the variable whose value this write may change.
     fn follows(&self) -> impl Fn(&str) -> bool {
         |name| self.write.place.syntax.variable() == Some(name)
     }

@@ -1,4 +1,4 @@
-//! What etcd gets at a unit's next start: its flags, its variables and its configuration file, taken together.
+//! Combines a unit's flags, variables and configuration file into the settings of etcd's next start.
 
 mod container;
 
@@ -28,7 +28,7 @@ pub(super) struct CommandLine {
     pub flags: Flags,
 }
 
-/// Finds the place of each setting.
+/// Finds where each setting of a unit is defined, and where a new value must be written.
 struct Reader<'a> {
     unit: &'a LoadedUnit<'a>,
     /// The variables as systemd has them, before the command changes any.
@@ -48,6 +48,7 @@ impl EtcdStart {
         if let Some(error) = exec_start.environment.errors.first() {
             return Err(error.clone());
         }
+
         let arguments = exec_start.arguments();
         let flags = Flags::parse(&arguments.iter().map(Traced::text).collect::<Vec<_>>());
         let command = CommandLine { exec_start, arguments, flags };
@@ -59,6 +60,7 @@ impl EtcdStart {
         if let Some(container) = container {
             reader.add_of_container(container, &mut settings);
         }
+
         let for_variables = reader.for_variables();
         let mut stored = Stored { for_flags: reader.for_flags(&settings), settings, for_variables };
 
@@ -73,11 +75,13 @@ impl EtcdStart {
         };
         let config = config.map(|path| ConfigFile::read(&on_host(&path)?, disk));
         let config = config.transpose()?;
+
         let mut faults = reader.faults(&stored, config.is_some());
         if let Some(config) = &config {
             config.take_over(&mut stored);
             faults.extend(config.faults.clone());
         }
+
         let is_absolute = |key| stored.get(&key).map(|path| path.starts_with('/'));
         let has_relative_path = is_absolute(Key::DATA_DIR) != Some(true)
             || [Key::WAL_DIR, Key::CONFIG_FILE].map(is_absolute).contains(&Some(false));
@@ -85,6 +89,7 @@ impl EtcdStart {
             let why = "`WorkingDirectory=` is a home directory, and etcd has a relative path";
             return Err(NotUnderstood::new(unit.path(), why));
         }
+
         Ok(Self { command, config, stored, faults })
     }
 
@@ -96,7 +101,7 @@ impl EtcdStart {
 }
 
 impl CommandLine {
-    /// A flag's value. `None`: the flag is a boolean without a value.
+    /// Returns a flag's value, or `None` if the flag is a boolean without a value.
     pub(super) fn value_of(&self, flag: &Flag) -> Option<Traced> {
         let word = self.arguments.get(flag.last_index())?;
         match flag.form {
@@ -108,7 +113,7 @@ impl CommandLine {
 }
 
 impl Reader<'_> {
-    /// The variables that are settings of etcd. This excludes variables that only carry arguments, and those
+    /// Returns the variables that are settings of etcd. This excludes variables that only carry arguments, and those
     /// that systemd sets.
     fn variables(&self) -> Result<BTreeMap<Key, Setting>, NotUnderstood> {
         let ExecStart { environment, references, .. } = &self.command.exec_start;
@@ -122,6 +127,7 @@ impl Reader<'_> {
                 }
                 continue;
             }
+
             let is_setting = match variable.origin {
                 VariableOrigin::EnvOption(_) => true,
                 _ if references.contains(name) => key.is_known(),
@@ -132,6 +138,7 @@ impl Reader<'_> {
                 settings.insert(key, self.variable(name, variable));
             }
         }
+
         // A setting whose variable is removed can only be set as a flag.
         let hidden = environment.unset.iter().map(|name| Key::from_variable(name));
         for key in hidden.filter(Key::is_known) {
@@ -157,22 +164,26 @@ impl Reader<'_> {
         let of_name = self.command.arguments.get(flag.index).and_then(variable_of);
         let of_value = self.command.value_of(flag).as_ref().and_then(variable_of);
         let written_in = self.command.arguments.get(flag.index).map_or(self.file(), Traced::path);
+
         let place = match (&of_name, &of_value) {
             (Some(name), _) => self.in_flag_variable(name),
             (None, Some(name)) => self.in_whole_variable(name),
             (None, None) => self.in_arguments(written_in),
         };
+
         let variable = of_name.or(of_value).and_then(|name| self.environment.variables.get(&name));
         let file = variable.map_or(written_in, |variable| &variable.file).to_owned();
         Setting { value: flag.value.clone(), file, place }
     }
 
-    /// Whether a variable is referenced only once, so that a new value changes nothing but the flag of `key`.
+    /// Whether a variable can be edited without side effects: it is referenced only once, and a new value changes
+    /// nothing but the flag of `key`.
     fn may_change(&self, name: &str, key: Option<&Key>) -> bool {
         let ExecStart { environment, references, container, .. } = &self.command.exec_start;
         let reaches_etcd = container.as_ref().is_none_or(|container| {
             container.run().is_none() || container.passed_on.contains(name)
         });
+
         // Setting the variable that belongs to a flag would make etcd report a conflict, unless that variable
         // is already set.
         let is_own =
@@ -181,6 +192,7 @@ impl Reader<'_> {
             && reaches_etcd
             && !is_own
             && !environment.unset.contains(name);
+
         let outside = container.as_ref().map_or(environment, |container| &container.outside);
         let origin = outside.variables.get(name).map(|variable| &variable.origin);
         references.iter().filter(|other| *other == name).count() == 1
@@ -189,6 +201,7 @@ impl Reader<'_> {
             && !self.environment.unset.contains(name)
     }
 
+    /// Returns where a new variable is written.
     fn for_variables(&self) -> Place {
         match self.command.exec_start.run() {
             Some(run) => self.in_env_file().unwrap_or_else(|| self.in_new_option(run)),
@@ -196,7 +209,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The places where a new flag can be written. The place that has the most settings comes first.
+    /// Returns the places where a new flag can be written. The place that has the most settings comes first.
     fn for_flags(&self, settings: &BTreeMap<Key, Setting>) -> Vec<Place> {
         let start = &self.command.exec_start;
         let for_variables = self.for_variables();
@@ -208,6 +221,7 @@ impl Reader<'_> {
             Some(run) => self.in_new_option(run),
             None => Environment::place_in_unit(self.unit),
         });
+
         let follows = |name: &str| self.may_change(name, None);
         let is_flag_or_room = |word: &&Traced| word.vanishes() || word.text().starts_with('-');
         for word in start.words.iter().filter(is_flag_or_room).filter(|_| start.takes_flags()) {
@@ -235,6 +249,7 @@ impl Reader<'_> {
         if start.run().is_some() {
             places.sort_by_key(|place| !self.missing_files().any(|path| path == place.file));
         }
+
         // The unit cannot start until its missing environment file exists, so new settings must go there.
         if places.first().is_some_and(|first| self.missing_files().any(|path| path == first.file)) {
             places.truncate(1);
@@ -242,10 +257,12 @@ impl Reader<'_> {
         places
     }
 
+    /// Returns the reasons why etcd would not start: invalid or conflicting flags, and missing environment files.
     fn faults(&self, stored: &Stored, has_config_file: bool) -> Vec<NotUnderstood> {
         let CommandLine { flags, exec_start, .. } = self.command;
         let in_command = |why: &String| NotUnderstood::new(self.file(), why);
         let mut faults: Vec<_> = flags.faults.iter().map(in_command).collect();
+
         let variable = |key: &Key| exec_start.environment.variables.get(key.as_str());
         for (key, why) in flags.conflicts(|key| !has_config_file && variable(key).is_some()) {
             // The variables may come from a package's unit, so the flags are what to correct.
@@ -253,6 +270,7 @@ impl Reader<'_> {
             let place = defined.map(|file| format!("; the variable is in `{file}`"));
             faults.push(in_command(&(why + &place.unwrap_or_default())));
         }
+
         // On a new host, the file for new settings may be missing: writing the first setting creates it.
         let created =
             stored.for_flags.first().filter(|_| !has_config_file).map(|place| place.file.as_str());
@@ -275,7 +293,8 @@ impl Reader<'_> {
         self.in_file(file, if is_script { Syntax::Script } else { Syntax::ExecStart })
     }
 
-    /// The place of a word of the command. A drop-in can override `ExecStart=`, but not a script or a quadlet.
+    /// Returns where to edit a word of the command that is written in `file`. A drop-in can override `ExecStart=`, but
+    /// not a script or a quadlet.
     fn in_file(&self, file: &str, syntax: Syntax) -> Place {
         if self.unit.quadlet.is_some() || self.command.exec_start.is_script(file) {
             return Place::new(file, syntax);
@@ -283,6 +302,7 @@ impl Reader<'_> {
         self.in_command(syntax)
     }
 
+    /// Returns where to edit `ExecStart=`: in its own file if that is editable, and otherwise in a drop-in.
     fn in_command(&self, syntax: Syntax) -> Place {
         if self.unit.may_edit(self.file()) {
             return Place::new(self.file(), syntax);
@@ -303,13 +323,13 @@ impl Reader<'_> {
         Place { file, syntax: form(name.to_owned(), Box::new(syntax)) }
     }
 
-    /// The file that has `ExecStart=`.
+    /// Returns the file that has `ExecStart=`.
     fn file(&self) -> &str {
         &self.command.exec_start.directive.file
     }
 }
 
-/// The unit's working directory. Returns `~` for the home directory of a user other than root.
+/// Returns the unit's working directory, or `~` for the home directory of a user other than root.
 pub(super) fn working_directory(unit: &LoadedUnit) -> String {
     let directory = unit.value("WorkingDirectory").unwrap_or_else(|| "/".to_owned());
     match directory.trim_start_matches('-') {
@@ -326,6 +346,7 @@ fn refuse_what_is_unknown(
     for file in &unit.files {
         file.readable()?;
     }
+
     for name in ["RootDirectory", "RootImage", "BindPaths", "BindReadOnlyPaths"] {
         let moves_paths = |value: String| name.starts_with("Root") || value.contains(":/");
         if let Some(directive) =
@@ -335,6 +356,7 @@ fn refuse_what_is_unknown(
             return Err(NotUnderstood::new(&directive.file, why));
         }
     }
+
     if unit.words("PassEnvironment").iter().any(|name| name.starts_with("ETCD_")) {
         return Err(NotUnderstood::new(unit.path(), "`PassEnvironment=` names a setting of etcd"));
     }

@@ -39,6 +39,7 @@ impl YamlDocument<'_> {
                 values.iter().map(|value| self.in_brackets(value, item.style())).collect();
             return self.add_in_brackets(item.range.clone(), &new.join(", "));
         }
+
         let indentation = " ".repeat(self.column(self.dash_of(item)));
         let new = values.iter().map(|value| self.block_item(value, &indentation, item.style()));
         self.add_lines(list.range.end, &new.collect::<Vec<_>>().join(lines::newline(self.text)))
@@ -70,8 +71,8 @@ impl YamlDocument<'_> {
         Some(self.with(start..self.position(scalar, part.end)?, new))
     }
 
-    /// A line break with its indentation if the word at this offset of a scalar's value begins a line, or else
-    /// a space.
+    /// Returns a line break with its indentation if the word at this offset of a scalar's value begins a
+    /// line, or else a space.
     pub(in crate::config) fn gap_before(&self, scalar: &Node, offset: usize) -> Option<String> {
         Some(self.gap_at(self.position(scalar, offset)?))
     }
@@ -82,8 +83,10 @@ impl YamlDocument<'_> {
         if head.trim().is_empty() { format!("{newline}{head}") } else { " ".to_owned() }
     }
 
-    /// Where the start or the end of a word of a scalar's value is in the document. Folding changes only
-    /// whitespace, so the other characters are matched: from the end, since a block has a header.
+    /// Maps a word boundary in a scalar's value to its position in the document.
+    ///
+    /// Folding changes only whitespace, so the other characters are matched. Matching starts from the end, because a
+    /// block scalar begins with a header.
     fn position(&self, scalar: &Node, offset: usize) -> Option<usize> {
         let is_quoted = matches!(scalar.style()?, Style::SingleQuoted | Style::DoubleQuoted);
         let rest = scalar.text()?.get(offset..)?;
@@ -100,11 +103,13 @@ impl YamlDocument<'_> {
         if is_scalar && !value.is_object() || old.value.is_flow() && !old.value.items().is_empty() {
             return self.replace(mapping, &old.value, value);
         }
+
         let range = self.range_of(old);
         let after_colon = self.after_colon(old)..range.end;
         if mapping.is_flow() {
             return self.with(after_colon, &format!(" {}", self.in_brackets(value, None)));
         }
+
         let first = old.value.items().first();
         let column = self.column(first.map_or(range.start, |first| self.dash_of(first)));
         let style = first.map_or(self.usual_style(mapping), Node::style);
@@ -124,6 +129,7 @@ impl YamlDocument<'_> {
                 None => self.with(inside..inside, &new),
             };
         }
+
         let indentation = " ".repeat(last.as_ref().map_or(0, |last| self.column(last.start)));
         let new = format!("{indentation}{name}:{}", self.block_value(value, &indentation, style));
         if let Some(last) = last {
@@ -144,11 +150,13 @@ impl YamlDocument<'_> {
         self.with(end..end, &format!("{}{new}", lines::newline(self.text)))
     }
 
+    /// Removes the entries at `indices` with their separators. `all` has the range of every entry in the collection.
     fn remove(&self, all: &[Range<usize>], indices: Range<usize>, is_flow: bool) -> String {
         let removed = all.get(indices.clone()).unwrap_or_default();
         let Some((first, last)) = removed.first().zip(removed.last()) else {
             return self.text.to_owned();
         };
+
         let range = first.start..last.end;
         let before = indices.start.checked_sub(1).and_then(|index| all.get(index));
         let head = lines::last_line(self.part(0..range.start));
@@ -165,7 +173,7 @@ impl YamlDocument<'_> {
         self.with(range, "")
     }
 
-    /// What follows the colon of a field whose key has this indentation.
+    /// Formats a value in block style, to follow the colon of a key with this indentation.
     fn block_value(&self, value: &Value, indentation: &str, style: Option<Style>) -> String {
         let newline = lines::newline(self.text);
         let lines: Vec<String> = match value {
@@ -206,7 +214,7 @@ impl YamlDocument<'_> {
         styled(value, if needs_quotes { Some(Style::DoubleQuoted) } else { like })
     }
 
-    /// The style of the last string in a mapping, or else in the document.
+    /// Returns the style of the last string in a mapping, or else in the document.
     fn usual_style(&self, mapping: &Node) -> Option<Style> {
         let fields = self.root.fields().iter().chain(mapping.fields());
         fields.map(|field| &field.value).rfind(|value| value.string().is_some())?.style()
@@ -239,7 +247,7 @@ impl YamlDocument<'_> {
     }
 }
 
-/// A string as the value of a field or an item, with quotes if it needs them.
+/// Formats a string as a YAML scalar, with quotes if it needs them.
 pub(in crate::config) fn string(text: &str) -> String {
     // Go's YAML parser also reads dates and `1:30` as other types than strings.
     let has_plain_start = text.starts_with(|c: char| c.is_ascii_alphabetic() || c == '/')
@@ -251,7 +259,7 @@ pub(in crate::config) fn string(text: &str) -> String {
     double_quoted(text)
 }
 
-/// A string that YAML and JSON read alike.
+/// Puts a string in double quotes, with escapes that YAML and JSON read alike.
 pub(in crate::config) fn double_quoted(text: &str) -> String {
     let escaped = |c: char| match c {
         '"' | '\\' => format!("\\{c}"),
@@ -261,7 +269,7 @@ pub(in crate::config) fn double_quoted(text: &str) -> String {
     format!("\"{}\"", text.chars().map(escaped).collect::<String>())
 }
 
-/// A value as JSON on one line, with spaces as a person would write them.
+/// Formats a value as JSON on one line, with spaces as a person would write them.
 pub(in crate::config) fn inline(value: &Value) -> String {
     match value {
         Value::String(text) => double_quoted(text),
@@ -276,7 +284,7 @@ pub(in crate::config) fn inline(value: &Value) -> String {
     }
 }
 
-/// A value on one line, outside brackets.
+/// Formats a value on one line, for use outside brackets, in the style `like` if possible.
 fn styled(value: &Value, like: Option<Style>) -> String {
     match (value, like) {
         (Value::String(text), Some(Style::SingleQuoted)) if text.chars().all(is_printable) => {

@@ -30,7 +30,8 @@ fn typed(plain: &str) -> Option<Value> {
     }
 }
 
-/// A mapping's own fields win over merged ones, and an earlier merged mapping wins over a later one.
+/// Resolves a mapping with its merge keys. Its own fields win over merged ones, and an earlier merged
+/// mapping wins over a later one.
 fn merged(fields: &[Field]) -> Map<String, Value> {
     let mut own = Map::new();
     let mut bases = Vec::new();
@@ -41,6 +42,7 @@ fn merged(fields: &[Field]) -> Map<String, Value> {
             (name, value) => own.extend([(name.to_owned(), value)]),
         }
     }
+
     for (name, value) in bases.iter().filter_map(Value::as_object).flatten() {
         own.entry(name).or_insert_with(|| value.clone());
     }

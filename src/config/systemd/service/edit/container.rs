@@ -1,4 +1,4 @@
-//! The steps that only a container's settings need: its image, `--env` and `--env-file`.
+//! The edits that only a container's settings need: its image, `--env` and `--env-file`.
 
 use crate::config::systemd::container::env_file::EnvFile;
 use crate::config::systemd::container::{Launcher, flatcar};
@@ -47,6 +47,7 @@ impl EditStep<'_> {
             // An empty value overrides the one from a file.
             return self.add_env_option(self.write.wanted().unwrap_or_default());
         };
+
         match self.write.wanted() {
             Some(new) => self.replace(value, new),
             None => {
@@ -60,6 +61,7 @@ impl EditStep<'_> {
         if let Some(section) = self.quadlet_section() {
             return Some(section.with("Environment", &Syntax::QuadletEnvironment.line(key, value)));
         }
+
         let run = self.parsed.start.command.exec_start.run()?;
         let last = run.all("env").next_back();
         let name = if last.is_some_and(|last| last.first.text() == "-e") { "-e" } else { "--env" };
@@ -68,6 +70,7 @@ impl EditStep<'_> {
             let splice = self.splice(run.verb.as_ref()?.add_words(&words, &|_| false))?;
             return Some(splice.on_next_line(" \\", "  ").into_edit());
         };
+
         let before = self.splice(last.first.remove_word(&|_| false))?;
         Some(self.splice(last.last.add_words(&words, &|_| false))?.like(&before, true).into_edit())
     }
@@ -88,7 +91,7 @@ impl EditStep<'_> {
         sections.iter().find(|section| section.path == self.write.place.file)
     }
 
-    /// The variable that etcd gets, if the file of this write defines it.
+    /// Returns the variable that etcd gets, if the file of this write defines it.
     fn inner_variable(&self) -> Option<&Variable> {
         let variables = &self.parsed.start.command.exec_start.environment.variables;
         variables

@@ -1,4 +1,4 @@
-//! The places that only a container's settings have: its image, `--env` and `--env-file`.
+//! Finds where a container's settings are written: its image, `--env` and `--env-file`.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,7 @@ use crate::config::text::traced::Traced;
 use crate::config::{Key, Place, Setting, Syntax};
 
 impl Reader<'_> {
+    /// Adds the image to `settings`, and an empty entry for each inherited `ETCD_` variable that is unset.
     pub(super) fn add_of_container(
         &self,
         container: &Container,
@@ -19,6 +20,7 @@ impl Reader<'_> {
             let unset = Setting { value: String::new(), file: place.file.clone(), place };
             settings.entry(Key::from_variable(name)).or_insert(unset);
         }
+
         let place = match &container.launcher {
             Launcher::Command(run) => self.place_of_image(&run.image),
             Launcher::FlatcarWrapper => match flatcar::value(&container.outside, flatcar::IMAGE) {
@@ -26,6 +28,7 @@ impl Reader<'_> {
                 None => self.in_tag(flatcar::TAG, flatcar::before_tag(&container.outside)),
             },
         };
+
         let variable =
             place.syntax.variable().and_then(|name| self.environment.variables.get(name));
         let in_command = container.run().map_or(self.file(), |run| run.image.path());
@@ -33,7 +36,7 @@ impl Reader<'_> {
         settings.insert(Key::IMAGE, Setting { value: container.image.clone(), file, place });
     }
 
-    /// The place of a value of `--env`.
+    /// Returns where to edit a value of `--env`: in the variable that supplies it, or else in the option itself.
     pub(super) fn place_of_option(&self, value: &Traced) -> Place {
         match self.variable_from(value, 0) {
             Some(name) => self.in_whole_variable(&name),
@@ -41,7 +44,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The last file of `--env-file` that can be edited.
+    /// Returns the last file of `--env-file` that can be edited.
     pub(super) fn in_env_file(&self) -> Option<Place> {
         let files = &self.command.exec_start.environment.files;
         files
@@ -75,7 +78,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The variable whose whole value is the text from `start` on, and which has no other use.
+    /// Returns the variable whose whole value is the text from `start` on, and which has no other use.
     fn variable_from(&self, text: &Traced, start: usize) -> Option<String> {
         let name = text.variable_at(start..text.len(), &|name| self.may_change(name, None))?;
         (self.environment.text(&name).unwrap_or_default() == text.part(start..text.len()))
