@@ -66,7 +66,7 @@ pub struct Topology {
     /// Defaults for every member's host; a member's own entries win.
     #[serde(default)]
     pub host: HostDefaults,
-    /// The members.
+    /// The members that the cluster should have.
     pub members: Vec<MemberSpec>,
     /// Safety limits and options for plans.
     #[serde(default)]
@@ -94,7 +94,7 @@ pub struct Connect {
     pub endpoints: Urls,
     /// The CAs that sign the servers' certificates; relative to this file.
     pub ca_file: Option<String>,
-    /// The client certificate.
+    /// The file that holds the client certificate.
     pub cert_file: Option<String>,
     /// The private key of the client certificate.
     pub key_file: Option<String>,
@@ -110,24 +110,25 @@ impl Topology {
         self.members.iter().filter(|member| member.role == Role::Voter)
     }
 
-    /// The entry of this name.
+    /// Returns the member with this name, if the file has one.
     pub fn member(&self, name: &str) -> Option<&MemberSpec> {
         self.members.iter().find(|member| &*member.name == name)
     }
 
-    /// Client URLs that lead to a service in front of several members.
+    /// Returns the client URLs that lead to a service in front of several members.
     pub fn services(&self) -> BTreeSet<Url> {
         Urls::services(self.members.iter().map(|member| &member.client_urls))
     }
 
-    /// Where a live member runs: from its entry if the host matches, else from its URLs and the defaults.
+    /// Returns where a live member runs: from its entry if the host matches, else from its URLs and the defaults.
     pub fn place_of(&self, live: &LiveMember) -> DataLocation {
         let entry = live.name.as_ref().and_then(|name| self.member(name));
         let entry = entry.filter(|entry| entry.peer_urls.shares_host(&live.peer_urls));
         entry.map_or_else(|| self.last_place_of(live), MemberSpec::place)
     }
 
-    /// Where a member last ran, by the client URLs that it has published. Its peer URLs may lead to its next host already.
+    /// Returns where a member last ran, judging by its published client URLs. Its peer URLs may already
+    /// point to its next host.
     pub(crate) fn last_place_of(&self, live: &LiveMember) -> DataLocation {
         let clients = live.client_urls.without(&self.services());
         let urls = if clients.is_empty() { &live.peer_urls } else { &clients };

@@ -1,6 +1,6 @@
-//! `connect.via`, `sshLike` and `credentials`: what etcdplan needs the hosts for in order to reach etcd.
+//! The keys `connect.via`, `sshLike` and `credentials`, which let etcdplan reach etcd through the hosts.
 //!
-//! The released [`Connect`](super::Connect) cannot get a field, so these keys are read apart from it.
+//! The released [`Connect`](super::Connect) cannot gain fields, so these keys are read separately.
 
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
@@ -16,11 +16,11 @@ const CREDENTIALS: [&str; 2] = ["local", "host"];
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SshAccess {
-    /// `connect.via: ssh`.
+    /// Whether connections are tunneled through ssh (`connect.via: ssh`).
     pub(crate) tunnels: bool,
-    /// `connect.credentials: host`.
+    /// Whether the client certificate is read from a member's host (`connect.credentials: host`).
     pub(crate) credentials: bool,
-    /// `connect.sshLike`.
+    /// The host whose ssh settings are used for hosts that have no jump host (`connect.sshLike`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) like: Option<String>,
 }
@@ -31,7 +31,7 @@ impl SshAccess {
     }
 }
 
-/// Takes the keys out of a file's values, and validates them.
+/// Removes `connect.via`, `sshLike` and `credentials` from a file's values, and validates them.
 pub(super) fn take(file: &mut Value, out: &mut Findings) -> SshAccess {
     let access = SshAccess {
         tunnels: take_word(file, "/connect", "via", VIA, out) == Some("ssh"),
@@ -39,6 +39,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> SshAccess {
         like: ssh_like(file, out),
     };
     report_misspelt(file, "/connect", &["via", "credentials", "sshLike"], out);
+
     let files = ["/connect/certFile", "/connect/keyFile"];
     let local = files.into_iter().find(|at| file.pointer(at).is_some_and(Value::is_string));
     if let Some(at) = local.filter(|_| access.credentials) {
@@ -46,6 +47,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> SshAccess {
         let help = "delete `credentials`, or `certFile` and `keyFile`";
         out.report("E0124", ["/connect/credentials", at], message, help);
     }
+
     access
 }
 
@@ -59,7 +61,7 @@ fn ssh_like(file: &mut Value, out: &mut Findings) -> Option<String> {
     alias.map(str::to_owned)
 }
 
-/// Adds the keys to the schema of `connect`.
+/// Adds `via`, `sshLike` and `credentials` to the schema of `connect`.
 pub(super) fn add_to_schema(schema: &mut Schema) {
     let about =
         "With `ssh`, each member is reached through ssh to its host. Plans store it in `requires`.";

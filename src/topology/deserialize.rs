@@ -16,7 +16,8 @@ use crate::topology::yaml_positions::escaped;
 /// The maximum number of attempts, each of which finds one error.
 const MAX_ATTEMPTS: usize = 100;
 
-/// Returns the file, and whether it was read without any repairs. `None`: the file has too many errors.
+/// Deserializes the values and reports every error. Also returns whether no repair was needed. Returns `None` if there
+/// are too many errors, or one cannot be repaired.
 pub(super) fn read<T: Serialize + DeserializeOwned>(
     mut file: Value,
     findings: &mut Findings,
@@ -50,6 +51,7 @@ fn correct_case(at: &str, error: &str, file: &mut Value) -> Option<()> {
         .skip(1)
         .step_by(2)
         .find(|variant| variant.eq_ignore_ascii_case(word))?;
+
     *value = meant.into();
     Some(())
 }
@@ -87,6 +89,7 @@ fn report_and_repair(
         fields.insert(word.to_owned(), serde_yaml::from_str(example).ok()?);
         return Some(());
     }
+
     if problem.starts_with("unknown field") {
         findings.report("E0102", [&format!("{at}#")], problem, hint);
         let fields = file.pointer_mut(parent)?.as_object_mut()?;
@@ -118,6 +121,7 @@ fn report_and_repair(
         let message = format!("expected {}, found {found}", plain(expected));
         findings.report("E0104", [at], message, help);
     }
+
     findings.refuse(at);
     leave_out(file.pointer_mut(parent)?, parent, name)
 }
@@ -127,6 +131,7 @@ fn leave_out(from: &mut Value, parent: &str, name: &str) -> Option<()> {
     if let Value::Object(fields) = from {
         return fields.remove(name).map(drop);
     }
+
     // Leave a placeholder, so that the other items keep their indexes.
     let nothing = match parent {
         "/members" => json!({ "name": "infra0", "peerURLs": [], "clientURLs": [] }),
@@ -164,7 +169,7 @@ fn missing(at: &str, findings: &mut Findings) {
     findings.report("E0106", [at], "missing value", help);
 }
 
-/// The path as a JSON pointer.
+/// Converts serde's path to a JSON pointer.
 fn pointer(path: &Path) -> String {
     let name = |segment: &Segment| match segment {
         Segment::Seq { index } => Some(format!("/{index}")),
@@ -174,7 +179,7 @@ fn pointer(path: &Path) -> String {
     path.iter().filter_map(name).collect()
 }
 
-/// The error code for an invalid value in a field.
+/// Returns the error code for an invalid value in a field.
 fn code(field: &str) -> &'static str {
     match field {
         "name" => "E0115",
@@ -197,7 +202,7 @@ fn plain(expected: &str) -> &str {
     }
 }
 
-/// An example value for a required field.
+/// Returns an example value for a required field.
 fn example(field: &str) -> &'static str {
     match field {
         "apiVersion" => "etcdplan/v1",

@@ -1,4 +1,4 @@
-//! The section `driver`: how etcd is started and stopped on the hosts.
+//! The `driver` section: how etcd is started and stopped on the hosts.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,28 +13,28 @@ use crate::topology::older_keys;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Driver {
-    /// Which driver.
+    /// The driver to use.
     pub kind: DriverKind,
-    /// Settings of `ssh`.
+    /// Settings of the `ssh` driver.
     pub ssh: Option<Ssh>,
-    /// Settings of `exec`.
+    /// Settings of the `exec` driver.
     pub exec: Option<Exec>,
-    /// Settings of `process`.
+    /// Settings of the `process` driver.
     pub process: Option<Process>,
 }
 
-/// Which driver.
+/// The kind of driver that performs the steps on hosts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum DriverKind {
     /// Each step on a host prints a script for you to run.
     #[default]
     Manual,
-    /// The same scripts, sent by ssh to machines with systemd.
+    /// etcdplan runs each step's script over ssh, on machines with systemd.
     Ssh,
-    /// Your own program for each action.
+    /// etcdplan runs your own program for each action.
     Exec,
-    /// etcd processes on this machine.
+    /// etcdplan runs etcd as processes on this machine.
     Process,
 }
 
@@ -48,15 +48,15 @@ pub(crate) struct Capabilities {
     /// The driver streams the data of a move through etcdplan, so it can copy most of the data while the member
     /// still runs.
     pub streams_data: bool,
-    /// The driver finds the data of a removed member where another one is to join, and renames it.
+    /// The driver renames the data that a removed member left in the directory of a joining member.
     pub renames_removed_data: bool,
-    /// The driver sees when a new learner has installed its snapshot, which is the moment to end its stall.
+    /// The driver detects when a new learner has installed its snapshot, so that a stalled learner can be restarted.
     pub sees_snapshots: bool,
     /// etcd runs on this machine, so the files that `host.env` names can be read here.
     pub runs_locally: bool,
 }
 
-/// How to log in. Anything not set here comes from OpenSSH's own configuration.
+/// How to log in over ssh. Anything not set here comes from OpenSSH's own configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Ssh {
@@ -96,7 +96,7 @@ pub struct Exec {
     pub move_data_timeout: TimeSpan,
 }
 
-/// etcd processes on this machine.
+/// Settings of the `process` driver, which runs etcd on this machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Process {
@@ -142,7 +142,7 @@ impl Driver {
         matches!(self.kind, DriverKind::Ssh | DriverKind::Process) || self.has_check()
     }
 
-    /// The operator's program for a task, if there is one.
+    /// Returns the operator's program for a task, if there is one.
     pub fn program(&self, task: &HostTask) -> Option<&[String]> {
         let exec = self.exec.as_ref()?;
         match task.op() {
@@ -153,7 +153,7 @@ impl Driver {
             Op::Wipe { .. } => exec.wipe.as_deref(),
             Op::PutAside { .. } => exec.put_aside.as_deref(),
             Op::Restore { .. } => exec.restore.as_deref(),
-            // This includes `ForceNewCluster`: the program `restore` expects data that was put aside.
+            // This includes `ForceNewCluster`: the `restore` program expects that the old data was renamed.
             _ => None,
         }
     }
@@ -182,7 +182,7 @@ impl Driver {
 }
 
 impl Exec {
-    /// The programs by their names in the file.
+    /// Returns the programs by their names in the file.
     pub fn programs(&self) -> [(&'static str, Option<&[String]>); 8] {
         [
             ("start", &self.start),

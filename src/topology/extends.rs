@@ -1,4 +1,4 @@
-//! The key `extends`: a file inherits the values of another file.
+//! The `extends` key: a file inherits the values of another file.
 //!
 //! The files are merged before anything is validated. Each value keeps its position, so a finding points into the
 //! file that has the value.
@@ -16,7 +16,8 @@ use crate::topology::paths::{self, SharedFiles};
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::PositionTree;
 
-/// How many files one file may inherit from. This also ends a cycle in which links give a file ever new names.
+/// The maximum number of files in an `extends` chain, after the first. This also ends a cycle in which symbolic links
+/// keep giving a file new names.
 const LONGEST_CHAIN: usize = 16;
 
 /// Follows `extends` from file to file.
@@ -29,7 +30,7 @@ pub(super) struct Chain<'f> {
 }
 
 impl Chain<'_> {
-    /// A file with all that it inherits. Its paths are relative to that file.
+    /// Parses a file, and merges in the values that it inherits. Inherited paths are made relative to this file.
     pub(super) fn merged(&mut self, source: SourceText) -> Result<ParsedFile, Vec<Finding>> {
         let parsed = parse::parse(&source, self.ignores_paste_errors);
         self.sources.push(source);
@@ -47,16 +48,18 @@ impl Chain<'_> {
         drop_what_is_not_inherited(&mut shared.values, &own.values);
         let (positions, inherited) = (&mut own.findings.positions, shared.findings.positions);
         inherit(&mut own.values, positions, shared.values, inherited);
+
         own.findings.list.extend(shared.findings.list);
         own.tolerated_error = own.tolerated_error.or(shared.tolerated_error);
         Ok(own)
     }
 
-    /// Parses a shared file. Until that is known to be a topology file, errors point at the `extends` that names it.
+    /// Parses a shared file. Until it is known to be a topology file, errors point at the `extends` that names it.
     fn read(&mut self, path: &Path, named_in: &Findings) -> Result<ParsedFile, Vec<Finding>> {
         let at_extends = |error: Finding| {
             vec![Finding { at: Vec::from_iter(named_in.location("/extends")), ..error }]
         };
+
         let file = path.to_string_lossy();
         self.check_for_cycle(&file).map_err(at_extends)?;
         let bytes = self.files.read(path, parse::SIZE_LIMIT + 1).map_err(at_extends)?;
@@ -73,6 +76,7 @@ impl Chain<'_> {
             let error = Finding::error("E0109", format!("`{file}` is not a topology file"));
             return Err(at_extends(error.help("begin that file with `apiVersion: etcdplan/v1`")));
         }
+
         self.sources.extend(source);
         let mut parsed = parsed?;
         if parsed.api_version() != Some("etcdplan/v1") {
@@ -91,13 +95,14 @@ impl Chain<'_> {
         } else {
             return Ok(());
         };
+
         let targets = files.iter().skip(1).chain([&next]);
         let links = files.iter().zip(targets).map(|(from, to)| format!("`{from}` extends `{to}`"));
         Err(Finding::error("E0140", message).details(links).help("delete one of these `extends`"))
     }
 }
 
-/// The values of a file with all that it inherits, without validation. Returns `None` if a file cannot be parsed.
+/// Returns a file's values, including inherited ones, without validation, or `None` if a file cannot be parsed.
 pub(crate) fn merged_values(
     file: &str,
     bytes: &[u8],
@@ -113,12 +118,13 @@ pub(super) fn is_shared(values: &Value) -> bool {
     ["/members", "/cluster/name", "/cluster/id"].iter().all(|at| values.pointer(at).is_none())
 }
 
-/// Fills in what a shared file may leave to the files that extend it, so that the rest can be validated.
+/// Adds placeholders for the required fields that a shared file may omit, so that the rest can be validated.
 pub(super) fn add_placeholders(values: &mut Value, findings: &mut Findings) {
     findings.refuse("/members");
     if values.pointer("/driver/kind").is_none() {
         findings.refuse("/driver/kind");
     }
+
     let driver = match driver_kind(values).as_deref() {
         Some("exec") => json!({ "exec": {} }),
         _ => json!({ "kind": "manual" }),
@@ -151,7 +157,8 @@ fn take_target(file: &mut ParsedFile) -> Result<Option<String>, Vec<Finding>> {
     Err(mem::take(&mut findings.list))
 }
 
-/// Each file states its own format, and the settings of one driver are invalid for any other.
+/// Removes `apiVersion` from the shared values, and `driver` if its kind differs. Each file states its own format, and
+/// one driver's settings are invalid for any other.
 fn drop_what_is_not_inherited(shared: &mut Value, own: &Value) {
     let kinds = driver_kind(shared).zip(driver_kind(own));
     let Value::Object(fields) = shared else { return };
@@ -165,7 +172,7 @@ fn driver_kind(values: &Value) -> Option<String> {
     Some(values.pointer("/driver/kind")?.as_str()?.to_ascii_lowercase())
 }
 
-/// Merges as a JSON Merge Patch (RFC 7396) does, with `own` as the patch.
+/// Merges `shared` into `own` as a JSON Merge Patch (RFC 7396) does, with `own` as the patch.
 fn inherit(
     own: &mut Value,
     positions: &mut PositionTree,
@@ -180,6 +187,7 @@ fn inherit(
             own.insert(key, inherited);
             continue;
         };
+
         let mut position = positions.take(&key);
         // A bare `policy:` is null too. It is what remains when lines are commented out, and stays an error.
         if value.is_null() && position.is_written_null() {

@@ -5,17 +5,17 @@ use crate::base::text::Text;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::{PositionTree, escaped};
 
-/// Everything that is wrong with a file.
+/// The findings about a topology file, with the source positions needed to report more.
 #[derive(Debug)]
 pub(super) struct Findings {
-    /// In the order of the text.
+    /// The findings, in the order in which they were reported.
     pub(super) list: Vec<Finding>,
     pub(super) source: SourceText,
     pub(super) positions: PositionTree,
 }
 
 impl Findings {
-    /// For values whose places in the text are unknown.
+    /// Creates an empty collection, for values whose positions in the text are unknown.
     pub(super) fn without_positions(source: SourceText) -> Self {
         Self { list: Vec::new(), source, positions: PositionTree::default() }
     }
@@ -47,7 +47,7 @@ impl Findings {
         self.report("E0104", [&format!("{section}/{key}")], message, help);
     }
 
-    /// Where a value is written, in this file or one that it extends. A refused value has no location.
+    /// Returns where a value is written, in this file or one that it extends. A refused value has no location.
     pub(super) fn location(&self, at: &str) -> Option<Location> {
         self.positions.location(at, &self.source)
     }

@@ -1,6 +1,6 @@
-//! The section `hooks`: the operator's programs that run around the steps of a member.
+//! The `hooks` section: the operator's programs that run around the steps of a member.
 //!
-//! The released [`Topology`](super::Topology) cannot get a field, so this section is read apart from it.
+//! The released [`Topology`](super::Topology) cannot gain fields, so this section is read separately.
 
 use schemars::{JsonSchema, Schema, schema_for};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,8 @@ use crate::base::spelling::nearest;
 use crate::topology::findings::Findings;
 use crate::topology::{deserialize, older_keys};
 
-/// Programs that run where etcdplan runs. Each is an argument list, run without a shell. Plans store them in `requires`.
+/// Programs that run where etcdplan runs. Each is an argument list, run without a shell. Plans store them
+/// in `requires`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Hooks {
@@ -29,22 +30,22 @@ pub struct Hooks {
     after_start: Option<Vec<String>>,
 }
 
-/// Which hook.
+/// The kinds of hook that a topology file can set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display, IntoStaticStr)]
 #[strum(serialize_all = "camelCase")]
 pub enum Hook {
-    /// Provides a version of etcd.
+    /// Installs a version of etcd.
     Install,
     /// Takes a member out of service.
     BeforeStop,
-    /// Updates its host.
+    /// Updates a member's host before its reboot.
     BeforeReboot,
-    /// Puts it into service.
+    /// Puts a member into service.
     AfterStart,
 }
 
 impl Hooks {
-    /// The program of a hook and its arguments, if the file sets it.
+    /// Returns the program of a hook and its arguments, if the file sets it.
     pub(crate) fn program(&self, hook: Hook) -> Option<&[String]> {
         match hook {
             Hook::Install => self.install.as_deref(),
@@ -54,21 +55,21 @@ impl Hooks {
         }
     }
 
-    /// The hooks that are set, in the order in which they run for one member.
+    /// Returns the hooks that are set, in the order in which they run for one member.
     pub(crate) fn programs(&self) -> impl Iterator<Item = (Hook, &[String])> {
         let all = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot, Hook::AfterStart];
         all.into_iter().filter_map(|hook| Some((hook, self.program(hook)?)))
     }
 }
 
-/// A file with only this section, so that errors are reported at their places.
+/// A file with only the `hooks` section, so that errors get the same paths as in the whole file.
 #[derive(Serialize, Deserialize)]
 struct Section {
     #[serde(default)]
     hooks: Hooks,
 }
 
-/// Takes the section out of a file's values, and validates it.
+/// Removes the `hooks` section from a file's values, and validates it.
 pub(super) fn take(file: &mut Value, out: &mut Findings) -> Hooks {
     let Some(fields) = file.as_object_mut() else { return Hooks::default() };
     fields.retain(|key, _| {
@@ -79,9 +80,11 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> Hooks {
         }
         !is_misspelt
     });
+
     let section =
         fields.remove("hooks").and_then(|hooks| deserialize::read(json!({ "hooks": hooks }), out));
     let hooks = section.map(|(Section { hooks }, _)| hooks).unwrap_or_default();
+
     for (hook, _) in
         hooks.programs().filter(|(_, program)| program.first().is_none_or(String::is_empty))
     {
@@ -93,10 +96,11 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> Hooks {
             help,
         );
     }
+
     hooks
 }
 
-/// Adds the section to the schema of the file.
+/// Adds the `hooks` section to the schema of the file.
 pub(super) fn add_to_schema(schema: &mut Schema) {
     let mut hooks = schema_for!(Hooks);
     hooks.remove("$schema");

@@ -17,10 +17,10 @@ use crate::topology::{
 
 const MAX_FINDINGS: usize = 100;
 
-/// An even number of voters, and voters that are not spread over zones.
+/// The codes for violations of the voter policy: an even number of voters, and voters not spread over zones.
 const VOTER_POLICY: [&str; 2] = ["E0119", "E0120"];
 
-/// A valid file.
+/// A valid topology file, with its warnings.
 #[derive(Debug)]
 pub struct Loaded {
     /// The desired state.
@@ -29,14 +29,15 @@ pub struct Loaded {
     pub warnings: Vec<Finding>,
 }
 
-/// A valid file, with the keys that [`Topology`] has no field for.
+/// A valid topology file, including the keys that [`Topology`] has no field for.
 #[derive(Debug)]
 pub(crate) struct TopologyFile {
     pub(crate) topology: Topology,
     pub(crate) extra_policy: ExtraPolicy,
     pub(crate) hooks: Hooks,
     pub(crate) access: SshAccess,
-    /// They include violations of [`VOTER_POLICY`], which block a change, but no command that only reads or recovers.
+    /// Warnings about the file, and violations of [`VOTER_POLICY`]. Those violations block a change, but not a command
+    /// that only reads or recovers.
     pub(crate) warnings: Vec<Finding>,
 }
 
@@ -46,16 +47,17 @@ impl TopologyFile {
     }
 }
 
+/// Fails if a loaded file's findings include an error, which can only be a violation of the voter policy.
 pub(crate) fn check_policy(findings: &[Finding]) -> Result<(), Vec<Finding>> {
     let is_violated = findings.iter().any(|finding| finding.severity != Severity::Warning);
     if is_violated { Err(findings.to_vec()) } else { Ok(()) }
 }
 
-/// What a valid file describes.
+/// The contents of a valid topology file: a cluster, or only shared settings.
 #[derive(Debug)]
 pub(crate) enum Contents<C> {
     Cluster(C),
-    /// Only settings for the files that extend it.
+    /// The file has only settings for the files that extend it.
     Shared {
         warnings: Vec<Finding>,
     },
@@ -70,7 +72,7 @@ impl<C> Contents<C> {
     }
 }
 
-/// Callers of [`load`] may pass untrusted bytes, and rely on it to open no file.
+/// Refuses to read any shared file. Callers of [`load`] may pass untrusted bytes, and rely on it to open no file.
 struct NoFiles;
 
 impl SharedFiles for NoFiles {
@@ -88,10 +90,11 @@ impl SharedFiles for NoFiles {
 ///
 /// # Errors
 ///
-/// Everything that is wrong with it, in the order of the text.
+/// Returns every problem with the file, in the order of the text.
 pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     let TopologyFile { topology, extra_policy, hooks, access, mut warnings } =
         load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()?;
+
     let mut warn = |message| warnings.push(Finding::warning("W0205", message));
     if extra_policy.removes_failed_joins {
         warn("`policy.onFailedJoin` takes effect only in plans that the command line makes");
@@ -110,6 +113,7 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<Loaded, Vec<Finding>> {
     if access.is_needed() {
         warn("`connect.via`, `sshLike` and `credentials` take effect only on the command line");
     }
+
     Ok(Loaded { topology, warnings })
 }
 
@@ -130,12 +134,13 @@ pub(crate) fn load_file(
     })
 }
 
-/// The error for a shared file where a cluster's file is needed.
+/// Returns the error for a shared file where a cluster's file is needed.
 pub(crate) fn not_a_cluster(file: &str) -> Finding {
     Finding::error("E0141", format!("`{file}` has only shared settings, and no cluster"))
         .help("name a file that extends it, or add `cluster.name` and `members`")
 }
 
+/// Loads a file. If it is invalid because of a pasted code fence or unusual space, reports only that cause.
 fn load_source(
     source: &SourceText,
     files: &mut dyn SharedFiles,
@@ -145,6 +150,7 @@ fn load_source(
         // A pasted character or code fence is the cause if removing it changes the findings.
         let pasted = chain.sources.iter().find_map(paste_errors::find);
         let Some((pasted, _)) = pasted else { return findings };
+
         let messages = |list: &[Finding]| {
             list.iter().map(|finding| finding.message.clone()).collect::<Vec<_>>()
         };
@@ -165,10 +171,12 @@ fn load_chain(
     if is_shared {
         extends::add_placeholders(&mut values, &mut findings);
     }
+
     let mut read = validated(values, findings);
     if let Some(error) = tolerated_error {
         read = without_locations(read).map_err(|_| error.into());
     }
+
     let file = read?;
     Ok(if is_shared {
         Contents::Shared { warnings: file.within_policy()?.warnings }
@@ -183,7 +191,7 @@ pub(crate) fn load_values(file: &str, values: &Value) -> Result<TopologyFile, Ve
     without_locations(validated(values.clone(), findings))?.within_policy()
 }
 
-/// What would make this topology an invalid file. An even number of voters does not count.
+/// Returns the validation errors that this topology would have as a file. An even number of voters does not count.
 pub(crate) fn errors_in(topology: &Topology) -> Vec<Finding> {
     let mut findings = Findings::without_positions(SourceText::new("", ""));
     let mut topology = topology.clone();
@@ -209,6 +217,7 @@ fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, 
     let hooks = hooks::take(&mut values, &mut findings);
     let access = access::take(&mut values, &mut findings);
     let topology = read(values, &access, &mut findings);
+
     let blocks =
         |it: &Finding| it.severity != Severity::Warning && !VOTER_POLICY.contains(&&*it.code);
     let topology = topology.filter(|_| !findings.list.iter().any(blocks));
@@ -217,7 +226,7 @@ fn validated(mut values: Value, mut findings: Findings) -> Result<TopologyFile, 
     Ok(TopologyFile { topology, extra_policy, hooks, access, warnings: list })
 }
 
-/// The findings in the order of the text. If there are too many, warnings are left out first.
+/// Sorts findings by their position in the text. If there are too many, warnings are left out first.
 fn in_order(mut list: Vec<Finding>) -> Vec<Finding> {
     let start = |finding: &Finding| finding.at.first().map(|at| (at.file.clone(), at.bytes.start));
     list.sort_by_key(|finding| (finding.severity == Severity::Warning, start(finding)));
@@ -234,6 +243,7 @@ fn read(values: Value, access: &SshAccess, findings: &mut Findings) -> Option<To
     if is_good {
         validate::voters(&topology, findings);
     }
+
     let services = topology.services();
     for member in &mut topology.members {
         member.complete(&topology.host, &services);

@@ -1,4 +1,4 @@
-//! The sections `members` and `host`: each member, and the machine that it runs on.
+//! The `members` and `host` sections: each member, and the machine that it runs on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,9 +15,9 @@ use crate::topology::{Topology, older_keys};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct HostDefaults {
-    /// etcd's --data-dir.
+    /// The data directory: etcd's --data-dir.
     pub data_dir: Option<String>,
-    /// etcd's --wal-dir.
+    /// The directory of the write-ahead log: etcd's --wal-dir.
     pub wal_dir: Option<String>,
     /// The systemd unit that runs etcd.
     pub unit: Option<String>,
@@ -41,32 +41,32 @@ pub enum SettingsPolicy {
     Check,
 }
 
-/// A member.
+/// A member that the cluster should have.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MemberSpec {
-    /// etcd's --name.
+    /// The member's name: etcd's --name.
     pub name: Name,
-    /// Where the other members reach it.
+    /// The URLs at which the other members reach this member.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Urls,
-    /// Where clients reach it.
+    /// The URLs at which clients reach this member.
     #[serde(rename = "clientURLs")]
     pub client_urls: Urls,
     /// The failure domain.
     pub zone: Option<String>,
-    /// Voter, or permanent learner.
+    /// Whether the member is a voter or a permanent learner.
     #[serde(default)]
     pub role: Role,
     /// Pins this entry to a member id: 16 hex digits.
     pub id: Option<MemberId>,
-    /// What happens to its data when its address changes.
+    /// What happens to the member's data when its address changes.
     #[serde(default)]
     pub data: DataPolicy,
     /// Refuse to replace or demote this member. Deleting the whole entry still removes the member.
     #[serde(default)]
     pub protect: bool,
-    /// Its machine.
+    /// The machine that the member runs on.
     #[serde(default)]
     pub host: Host,
 }
@@ -75,11 +75,11 @@ pub struct MemberSpec {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Host {
-    /// How the driver reaches it; default: the host of the first peer URL.
+    /// The address at which the driver reaches the machine; default: the host of the first peer URL.
     pub address: String,
-    /// etcd's --data-dir.
+    /// The data directory: etcd's --data-dir.
     pub data_dir: Option<String>,
-    /// etcd's --wal-dir.
+    /// The directory of the write-ahead log: etcd's --wal-dir.
     pub wal_dir: Option<String>,
     /// The systemd unit that runs etcd.
     pub unit: Option<String>,
@@ -104,7 +104,7 @@ pub enum DataPolicy {
     /// Like `replace`, with a warning if the database is larger than policy.copyDataAbove.
     #[default]
     Auto,
-    /// The driver copies it; the member keeps its id.
+    /// The driver copies the data; the member keeps its id.
     Copy,
     /// The data is already there: the host got a new address, or the disk was re-attached.
     InPlace,
@@ -113,7 +113,7 @@ pub enum DataPolicy {
 }
 
 impl MemberSpec {
-    /// Where it runs.
+    /// Returns the member's host and its data and WAL directories.
     pub fn place(&self) -> DataLocation {
         let Host { data_dir, wal_dir, .. } = self.host.clone();
         DataLocation { host: self.address().to_owned(), data_dir, wal_dir }
@@ -127,6 +127,7 @@ impl MemberSpec {
                 && other.endpoint.iter().any(|url| entry.client_urls.contains(url))
                 && !entry.client_urls.shares_host(&other.client_urls)
         });
+
         let clients = self.client_urls.without(&topology.services());
         self.peer_urls.shares_any(&other.peer_urls)
             || (clients.shares_any(&other.client_urls) && !serves_elsewhere)
@@ -141,7 +142,7 @@ impl MemberSpec {
             && (self.host.data_dir.is_some() || other.name.as_ref() == Some(&self.name))
     }
 
-    /// How the driver reaches its machine.
+    /// Returns the address at which the driver reaches the member's machine.
     pub fn address(&self) -> &str {
         match self.host.address.as_str() {
             "" => self.peer_urls.first_host(),
@@ -149,8 +150,8 @@ impl MemberSpec {
         }
     }
 
-    /// The listen URLs that the file sets explicitly, each with its variable. Lists that only hold the defaults
-    /// are left out.
+    /// Returns the listen URLs that the file sets explicitly, each with its variable. Lists that only
+    /// hold the defaults are left out.
     pub(crate) fn own_listeners(&self) -> impl Iterator<Item = (&'static str, &Urls)> {
         let sides = [
             ("ETCD_LISTEN_PEER_URLS", &self.host.listen_peer_urls, &self.peer_urls),
@@ -162,7 +163,7 @@ impl MemberSpec {
         })
     }
 
-    /// The variables whose listen URLs have `0.0.0.0` only because a host name gives no address.
+    /// Returns the listen URL variables that default to `0.0.0.0`, because the member advertises a host name.
     pub(crate) fn guessed_listeners(&self) -> impl Iterator<Item = &'static str> {
         let sides = [
             ("ETCD_LISTEN_PEER_URLS", &self.host.listen_peer_urls),
@@ -175,7 +176,7 @@ impl MemberSpec {
         guessed.map(|(setting, _)| setting)
     }
 
-    /// This entry with the URLs and location that the member had before its move.
+    /// Returns this entry with the URLs and location that the member had before its move.
     #[must_use]
     pub fn before_move(
         &self,
@@ -187,6 +188,7 @@ impl MemberSpec {
         // Leave the listen URLs empty: `complete` derives them from the advertised URLs.
         let Host { unit, env, vars, .. } = self.host.clone();
         let host = Host { address, data_dir, wal_dir, unit, env, vars, ..Host::default() };
+
         let (peer_urls, client_urls) = (live.peer_urls.clone(), live.client_urls.clone());
         let mut entry = Self { peer_urls, client_urls, host, ..self.clone() };
         entry.complete(&topology.host, &topology.services());
@@ -196,6 +198,7 @@ impl MemberSpec {
     /// Fills in the defaults. Service URLs are not used as listen URLs: a member cannot bind to them.
     pub(crate) fn complete(&mut self, defaults: &HostDefaults, services: &BTreeSet<Url>) {
         self.host.address = self.address().to_owned();
+
         let host = &mut self.host;
         if host.listen_peer_urls.is_empty() {
             host.listen_peer_urls = self.peer_urls.iter().map(listen_url).collect();
@@ -205,6 +208,7 @@ impl MemberSpec {
             host.listen_client_urls =
                 self.client_urls.iter().filter(is_own).map(listen_url).collect();
         }
+
         host.unit = host.unit.take().or_else(|| defaults.unit.clone());
         host.data_dir = host.data_dir.take().or_else(|| defaults.data_dir.clone());
         host.wal_dir = host.wal_dir.take().or_else(|| defaults.wal_dir.clone());
@@ -216,7 +220,7 @@ impl MemberSpec {
     }
 }
 
-/// The listen URL for an advertised URL. etcd cannot bind to a host name, so a name becomes `0.0.0.0`.
+/// Returns the listen URL for an advertised URL. etcd cannot bind to a host name, so a name becomes `0.0.0.0`.
 fn listen_url(url: &Url) -> Url {
     if url.has_host_name() { url.on_host("0.0.0.0") } else { url.clone() }
 }

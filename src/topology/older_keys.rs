@@ -41,30 +41,30 @@ const ALWAYS_RESERVED: [&str; 11] = [
 /// The part of a file's policy that [`Policy`](super::Policy) cannot hold.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct ExtraPolicy {
-    /// `onFailedJoin: remove`.
+    /// Whether a learner that does not join in time is removed (`onFailedJoin: remove`).
     pub(crate) removes_failed_joins: bool,
-    /// `syncSettings`, which `refresh` implies.
+    /// Whether members restart when their `host.env` changes (`syncSettings`, which `refresh` implies).
     pub(crate) syncs_settings: bool,
-    /// `refresh`.
+    /// Whether every plan reads the hosts, and corrects their settings (`refresh`).
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) refreshes: bool,
-    /// `allowOutage`.
+    /// Whether restarts may stop all writes in a cluster with fewer than three voters (`allowOutage`).
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) allows_restart_outage: bool,
-    /// `minHealthyTime`.
+    /// How long the first changed member must stay healthy before the next one is changed (`minHealthyTime`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) min_healthy_time: Option<TimeSpan>,
-    /// `backupDir`, even if `backup: none` prevents plans from using it.
+    /// The value of `backupDir`, even if `backup: none` prevents plans from using it.
     pub(crate) backup_dir: Option<String>,
-    /// The listen URLs that the file spells out, by member and variable.
+    /// The member and variable of each list of listen URLs that the file sets explicitly.
     #[serde(skip)]
     pub(crate) listed_listeners: BTreeSet<(Name, String)>,
-    /// `driver.exec.reboot`.
+    /// The program that reboots a host (`driver.exec.reboot`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reboot_program: Option<Vec<String>>,
 }
 
-/// Takes the older keys out of a file's values, and returns what they ask for.
+/// Removes the keys that `Topology` has no field for from a file's values, and returns the policy that they set.
 pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
     unused_programs(file, out);
     ignored_variables(file, "/host/env", out);
@@ -77,6 +77,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
             *data = "replace".into();
         }
     }
+
     let on_failed_join = take_word(file, "/policy", "onFailedJoin", ON_FAILED_JOIN, out);
     let (sync_settings, refresh) =
         (switch(file, "syncSettings", out), switch(file, "refresh", out));
@@ -84,6 +85,7 @@ pub(super) fn take(file: &mut Value, out: &mut Findings) -> ExtraPolicy {
     if refreshes {
         check_refresh(file, sync_settings, out);
     }
+
     ExtraPolicy {
         removes_failed_joins: on_failed_join == Some("remove"),
         syncs_settings: sync_settings == Some(true) || refreshes,
@@ -101,6 +103,7 @@ fn listed_listeners(file: &Value) -> BTreeSet<(Name, String)> {
         ("/host/listenPeerURLs/0", "ETCD_LISTEN_PEER_URLS"),
         ("/host/listenClientURLs/0", "ETCD_LISTEN_CLIENT_URLS"),
     ];
+
     let mut listed = BTreeSet::new();
     for member in file.get("members").and_then(Value::as_array).into_iter().flatten() {
         let Some(name) = member.get("name").and_then(Value::as_str) else { continue };
@@ -113,7 +116,7 @@ fn listed_listeners(file: &Value) -> BTreeSet<(Name, String)> {
     listed
 }
 
-/// Removes a key of `policy` that is on or off, and returns its value.
+/// Removes a boolean key of `policy`, and returns its value.
 fn switch(file: &mut Value, key: &str, out: &mut Findings) -> Option<bool> {
     let value = remove(file, "/policy", key);
     if value.as_ref().is_some_and(|value| !value.is_boolean()) {
@@ -165,7 +168,8 @@ fn reboot_program(file: &mut Value, out: &mut Findings) -> Option<Vec<String>> {
     program
 }
 
-/// Removes the keys of a section that resemble one of `taken`, which serde cannot suggest.
+/// Reports and removes the keys of a section that resemble one of `taken`. serde does not know those names, so it
+/// cannot suggest them.
 pub(super) fn report_misspelt(file: &mut Value, section: &str, taken: &[&str], out: &mut Findings) {
     let Some(fields) = file.pointer_mut(section).and_then(Value::as_object_mut) else { return };
     fields.retain(|key, _| {
@@ -175,6 +179,7 @@ pub(super) fn report_misspelt(file: &mut Value, section: &str, taken: &[&str], o
     });
 }
 
+/// Removes the `exec` programs that no step calls, with a warning for each.
 fn unused_programs(file: &mut Value, out: &mut Findings) {
     for name in UNUSED_PROGRAMS {
         if remove(file, "/driver/exec", name).is_some() {
@@ -184,6 +189,7 @@ fn unused_programs(file: &mut Value, out: &mut Findings) {
     }
 }
 
+/// Removes, with a warning, the reserved variables that the first release accepted in `host.env`.
 fn ignored_variables(file: &mut Value, at: &str, out: &mut Findings) {
     let Some(env) = file.pointer_mut(at).and_then(Value::as_object_mut) else { return };
     env.retain(|name, _| {
@@ -230,7 +236,7 @@ pub(super) fn remove(file: &mut Value, section: &str, key: &str) -> Option<Value
     file.pointer_mut(section)?.as_object_mut()?.remove(key)
 }
 
-/// Adds the older keys to the schema of `policy`.
+/// Adds the keys that `Policy` has no field for to its schema.
 pub(super) fn policy_schema(schema: &mut Schema) {
     let about =
         "Whether a plan begins with a backup; default: if `backupDir` is set. Not in plans.";
@@ -248,7 +254,7 @@ pub(super) fn policy_schema(schema: &mut Schema) {
     add_property(schema, "minHealthyTime", json!({ "description": about, "type": "string" }));
 }
 
-/// Adds the older keys to the schema of `driver.exec`.
+/// Adds `reboot` and the deprecated programs to the schema of `driver.exec`.
 pub(super) fn exec_schema(schema: &mut Schema) {
     let about = "Reboots a member's host, for `--reboot`. Plans store it in `requires`.";
     let program = json!({ "description": about, "type": "array", "items": { "type": "string" } });
@@ -258,7 +264,7 @@ pub(super) fn exec_schema(schema: &mut Schema) {
     }
 }
 
-/// Adds the older value to the schema of a member's `data`.
+/// Adds the deprecated value `discard` to the schema of a member's `data`.
 pub(super) fn data_schema(schema: &mut Schema) {
     if let Some(values) = schema.get_mut("oneOf").and_then(Value::as_array_mut) {
         let about = "The same as `replace`.";

@@ -11,10 +11,10 @@ use crate::topology::paste_errors;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::{MAX_EXPANDED_SIZE, PositionTree};
 
-/// The maximum size of a topology file.
+/// The maximum size of a topology file, in bytes.
 pub(super) const SIZE_LIMIT: usize = 1 << 20;
 
-/// How a topology file states its format, once spaces and quotes are removed.
+/// The start of a topology file's `apiVersion` line, in lower case and without spaces and quotes.
 const API_VERSION: &str = "apiversion:etcdplan/v";
 
 /// A file whose values are not validated yet.
@@ -37,7 +37,7 @@ pub(super) fn has_api_version(bytes: &[u8]) -> bool {
     text.split(['\n', '\r']).map(bare).collect::<String>().contains(API_VERSION)
 }
 
-/// Whether it has our `apiVersion` at the start of a line.
+/// Whether a text has etcdplan's `apiVersion` at the start of a line.
 pub(super) fn has_top_level_api_version(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     text.lines().any(|line| !line.starts_with([' ', '\t']) && bare(line).starts_with(API_VERSION))
@@ -50,10 +50,12 @@ pub(super) fn source(file: &str, bytes: &[u8]) -> Result<SourceText, Finding> {
         let (message, help) = (format!("`{file}` is larger than 1 MiB"), "name the topology file");
         return Err(source.finding("E0110", None, message, help));
     }
+
     let text = str::from_utf8(bytes).map_err(|error| {
         let at = error.valid_up_to();
         source.finding("E0128", Some(at..at), "invalid UTF-8", "save it as UTF-8")
     })?;
+
     // These characters are line breaks in YAML 1.1 but not in YAML 1.2, so the two parsers would disagree.
     match text.find(['\u{85}', '\u{2028}', '\u{2029}']) {
         Some(at) => {
@@ -72,6 +74,7 @@ pub(super) fn parse(
     if ignores_paste_errors && let Some((_, clean)) = paste_errors::find(source) {
         return parse(&SourceText::new(source.file(), &clean), false);
     }
+
     let (positions, list) = match PositionTree::read(source) {
         Ok(read) => read,
         Err(error) => {
@@ -80,6 +83,7 @@ pub(super) fn parse(
             return Ok(ParsedFile { values, findings, tolerated_error: Some(error) });
         }
     };
+
     let mut findings = Findings { list, source: source.clone(), positions };
     match values(source, &mut findings) {
         Some(values) => Ok(ParsedFile { values, findings, tolerated_error: None }),
@@ -87,7 +91,7 @@ pub(super) fn parse(
     }
 }
 
-/// A line in lower case, without its comment, spaces and quotes.
+/// Returns a line in lower case, without its comment, spaces and quotes.
 fn bare(line: &str) -> String {
     let before_comment = line.chars().take_while(|character| *character != '#');
     let is_kept = |character: &char| character.is_ascii_graphic() && !"\"'".contains(*character);
@@ -101,12 +105,14 @@ fn lenient(text: &str) -> Option<Value> {
     if text.len() > 64 << 10 || text.matches(['[', '{']).count() > 1000 {
         return None;
     }
+
     // The aliases of such a file were not measured, and each can double its size.
     let starts_name = |next: char| next.is_alphanumeric() || "_-".contains(next);
     let aliases = text.split('*').skip(1).filter(|rest| rest.starts_with(starts_name)).count();
     if text.contains('&') && text.len() > MAX_EXPANDED_SIZE >> aliases.min(31) {
         return None;
     }
+
     // Unlike `serde_json::Value`, this type rejects duplicate keys.
     let values: serde_yaml::Value =
         serde_yaml::from_str(text.trim_start_matches('\u{feff}')).ok()?;
@@ -137,9 +143,10 @@ fn values(source: &SourceText, findings: &mut Findings) -> Option<Value> {
     }
 }
 
-/// Turns each number and boolean in `host.env` into its text, so that `0x10` and `1.10` stay what they are.
+/// Replaces each number and boolean in `host.env` with its source text, so that `0x10` and `1.10` are not reformatted.
 fn with_variables_as_written(mut values: Value, text: &str) -> Value {
-    /// The file, a member or a `host`. Where a string is expected, `serde_yaml` gives the text of any scalar.
+    /// The file, a member or a `host`, with only the keys that lead to `env`. Where a string is expected, `serde_yaml`
+    /// gives the source text of any scalar.
     #[derive(Default, Deserialize)]
     #[serde(default)]
     struct Part {
@@ -154,6 +161,7 @@ fn with_variables_as_written(mut values: Value, text: &str) -> Value {
         .into_iter()
         .enumerate()
         .map(|(index, member)| (format!("/members/{index}"), member.host));
+
     for (at, host) in members.chain([(String::new(), file.host)]) {
         for (name, written) in host.and_then(|host| host.env).unwrap_or_default() {
             let value =

@@ -4,7 +4,7 @@
 use crate::base::finding::Finding;
 use crate::topology::source::SourceText;
 
-/// The finding for the first code fence or unusual space in a text, and the text with all of them removed.
+/// Returns the finding for the first code fence or unusual space in a text, and the text with all of them removed.
 pub(super) fn find(source: &SourceText) -> Option<(Finding, String)> {
     let (mut first, mut clean, mut start) = (None, String::new(), 0);
     for line in source.text().split_inclusive('\n') {

@@ -1,6 +1,6 @@
 //! The paths of a shared file, rewritten for the file that extends it.
 //!
-//! A relative path stays relative. So the merged topology is the same in every checkout, and from every folder.
+//! A relative path stays relative, so the merged topology is the same in every checkout and working directory.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::base::finding::Finding;
 
-/// The values that name a file or a folder on the machine where etcdplan runs.
+/// The fields that name a file or a directory on the machine where etcdplan runs.
 const LOCAL_PATHS: [&str; 7] = [
     "/connect/caFile",
     "/connect/certFile",
@@ -24,10 +24,10 @@ const PROGRAM_SECTIONS: [&str; 2] = ["/driver/exec", "/hooks"];
 
 /// Access to the files that `extends` names.
 pub(crate) trait SharedFiles {
-    /// The first `limit` bytes of a file, or why it cannot be read.
+    /// Reads up to `limit` bytes of a file.
     fn read(&mut self, path: &Path, limit: usize) -> Result<Vec<u8>, Finding>;
 
-    /// Whether a folder is a symbolic link, so that `..` does not lead back from it.
+    /// Whether a directory is a symbolic link, in which case `name/..` cannot be simplified.
     fn is_link(&self, folder: &Path) -> bool;
 }
 
@@ -40,11 +40,12 @@ pub(super) fn folder_of(file: &str) -> &Path {
     Path::new(file).parent().unwrap_or(Path::new(""))
 }
 
-/// Makes the paths of a shared file relative to `folder`, from which `to_shared` leads to the shared file's folder.
+/// Makes the paths in a shared file relative to `folder`. `to_shared` leads from there to the shared file's directory.
 pub(super) fn rebase(shared: &mut Value, folder: &Path, to_shared: &Path, files: &dyn SharedFiles) {
     if shortened(folder, to_shared, files) == Path::new(".") {
         return;
     }
+
     let rebased = |path: &str| {
         let end = if path.ends_with('/') { "/" } else { "" };
         format!("{}{end}", shortened(folder, &to_shared.join(path), files).display())
@@ -54,6 +55,7 @@ pub(super) fn rebase(shared: &mut Value, folder: &Path, to_shared: &Path, files:
             *path = rebased(path);
         }
     }
+
     if let Some(etcd) = shared.pointer_mut("/driver/process/etcd") {
         rebase_command(std::slice::from_mut(etcd), rebased);
     }
@@ -65,7 +67,7 @@ pub(super) fn rebase(shared: &mut Value, folder: &Path, to_shared: &Path, files:
     }
 }
 
-/// A path that is relative to `folder`, without `.` and `name/..`.
+/// Simplifies a path that is relative to `folder`: removes `.`, and `name/..` unless `name` is a symbolic link.
 pub(super) fn shortened(folder: &Path, path: &Path, files: &dyn SharedFiles) -> PathBuf {
     let mut short = PathBuf::new();
     for part in path.components().filter(|part| *part != Component::CurDir) {
@@ -81,8 +83,10 @@ pub(super) fn shortened(folder: &Path, path: &Path, files: &dyn SharedFiles) -> 
     if short.as_os_str().is_empty() { ".".into() } else { short }
 }
 
+/// Applies `rebased` to the relative paths in a command, and adds `./` where needed so that they still look like paths.
+///
 /// A program without a `/` is looked up on `PATH`. An argument can be any text, so it counts as a path only if it is
-/// one word that begins like a path. Both must still look like paths afterwards.
+/// one word that begins like a path.
 fn rebase_command(command: &mut [Value], rebased: impl Fn(&str) -> String) {
     let begins_like_path =
         |word: &str| ["./", "../", "/"].iter().any(|dots| word.starts_with(dots));

@@ -1,4 +1,4 @@
-//! The section `policy`: safety limits and options for plans.
+//! The `policy` section: safety limits and options for plans.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -33,9 +33,9 @@ pub struct Policy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", expecting = "expected `auto` or a number")]
 pub enum MinCanLose {
-    /// As many as the best order allows.
+    /// As many failures as the safest order of steps allows.
     Auto,
-    /// A hard floor.
+    /// At least this many failures.
     #[serde(untagged)]
     Floor(u32),
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::topology::{Topology, older_keys};
 
-/// The mappings that are merged key by key.
+/// The schema locations of the mappings that `extends` merges key by key.
 const MERGED: [&str; 9] = [
     "",
     "/$defs/Cluster",
@@ -18,7 +18,8 @@ const MERGED: [&str; 9] = [
     "/$defs/Ssh",
 ];
 
-/// The schema of one file, which may be only a part of a topology. A plan holds a whole one, so its schema is stricter.
+/// Returns the schema of one file, which may be only a part of a topology. A plan holds a whole one, so
+/// its schema is stricter.
 pub fn file_schema() -> Schema {
     let mut schema = schema_for!(Topology);
     for at in MERGED {
@@ -26,6 +27,7 @@ pub fn file_schema() -> Schema {
             allow_part(mapping);
         }
     }
+
     let about = "A file whose settings this file inherits; relative to this file.";
     let extends = json!({ "description": about, "type": "string", "minLength": 1 });
     older_keys::add_property(&mut schema, "extends", extends);
@@ -40,6 +42,7 @@ pub fn file_schema() -> Schema {
         "required": ["cluster", "members"],
         "properties": { "cluster": has("name"), "driver": has("kind") },
     });
+
     schema.insert("required".into(), json!(["apiVersion"]));
     schema.insert("if".into(), stands_alone);
     schema.insert("then".into(), is_whole);

@@ -7,7 +7,7 @@ use crate::base::finding::code::is_warning;
 use crate::base::finding::{Finding, Location};
 use crate::base::text::Text;
 
-/// The file that findings point into.
+/// The name and text of a topology file, which findings point into.
 #[derive(Clone, Debug)]
 pub(super) struct SourceText {
     file: Arc<str>,
@@ -31,7 +31,7 @@ impl SourceText {
         Location::new(&self.file, &self.text, bytes)
     }
 
-    /// A finding that points at byte ranges of the text. Codes that begin with `W` are warnings.
+    /// Creates a finding that points at byte ranges of the text. Codes that begin with `W` are warnings.
     pub(super) fn finding(
         &self,
         code: &'static str,

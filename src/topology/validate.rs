@@ -45,6 +45,7 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut Findings) {
         let message = format!("no cluster has more than {MEMBER_LIMIT} members");
         return out.report("E0211", ["/members#"], message, "write each cluster into its own file");
     }
+
     if file.api_version != "etcdplan/v1" {
         let message = format!("unknown version `{}` of the format", file.api_version);
         let help = "write `apiVersion: etcdplan/v1`";
@@ -54,8 +55,10 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut Findings) {
         let help = "write a name for the cluster: `name: prod-eu`";
         out.report("E0115", ["/cluster/name"], "invalid cluster name", help);
     }
+
     driver(file, access, out);
     urls("/connect/endpoints", &file.connect.endpoints, Sockets::Never, out);
+
     // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.
     let user = file.connect.user.as_ref().filter(|_| file.connect.password_file.is_none());
     if user.is_some_and(|user| user.contains(':')) {
@@ -68,6 +71,7 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut Findings) {
             help,
         );
     }
+
     environment("/host", &file.host.env, file, out);
     for (at, member) in members(file) {
         if let Some(problem) = member.name.problem() {
@@ -81,15 +85,17 @@ pub(super) fn parts(file: &Topology, access: &SshAccess, out: &mut Findings) {
         urls(&format!("{at}/listenClientURLs"), &host.listen_client_urls, Sockets::AfterFirst, out);
         environment(&at, &host.env, file, out);
     }
+
     unique(file, out);
 }
 
-/// The members, each with its JSON pointer.
+/// Returns the members, each with its JSON pointer.
 fn members(file: &Topology) -> impl Iterator<Item = (String, &MemberSpec)> {
     let members = file.members.iter().enumerate();
     members.map(|(index, member)| (format!("/members/{index}"), member))
 }
 
+/// Checks that the `driver` section is complete, and that the file has no settings for a different driver.
 fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
     let driver = &file.driver;
     for (section, is_there, kind) in [
@@ -103,6 +109,7 @@ fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
             out.report("E0124", ["/driver/kind", &at], message, "delete one of the two");
         }
     }
+
     if driver.kind == DriverKind::Exec && driver.exec.is_none() {
         let help = "add `exec: { start: [./start.sh], stop: [./stop.sh] }`";
         let message = "the `exec` driver has no programs";
@@ -115,7 +122,8 @@ fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
             out.report("E0124", [&format!("/driver/exec/{name}/0")], message, help);
         }
     }
-    // The driver `process` keeps all data below its root.
+
+    // The `process` driver keeps all data below its root.
     let own =
         members(file).map(|(at, MemberSpec { host, .. })| (at, &host.data_dir, &host.wal_dir));
     let shared = (String::new(), &file.host.data_dir, &file.host.wal_dir);
@@ -134,7 +142,7 @@ fn driver(file: &Topology, access: &SshAccess, out: &mut Findings) {
 #[derive(Clone, Copy)]
 enum Sockets {
     Never,
-    /// The first URL names the host.
+    /// Sockets are allowed after the first URL, which must name the host.
     AfterFirst,
 }
 
@@ -152,6 +160,7 @@ fn urls(at: &str, urls: &Urls, sockets: Sockets, out: &mut Findings) {
     }
 }
 
+/// Checks that a list of advertised URLs is not empty, is valid, and has no wildcard address.
 fn advertised(at: &str, list: &Urls, sockets: Sockets, out: &mut Findings) {
     if list.is_empty() {
         let help = "write at least one URL: [http://10.0.4.11:2380]";
@@ -166,6 +175,7 @@ fn advertised(at: &str, list: &Urls, sockets: Sockets, out: &mut Findings) {
     }
 }
 
+/// Checks `host.env` for unknown names, invalid values and reserved variables.
 fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &mut Findings) {
     let has_v2 = env.get("ETCD_ENABLE_V2").is_some_and(|value| value != "false");
     if has_v2 && file.cluster.version >= Some(Version::new(3, 6, 0)) {
@@ -173,6 +183,7 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
         let help = "check each data directory first: `etcdutl check v2store --data-dir DIR`";
         out.report("W0203", [&format!("{at}/env/ETCD_ENABLE_V2#")], message, help);
     }
+
     for (name, value) in
         env.iter().filter(|(name, value)| !value.is_empty() && identity(name).is_none())
     {
@@ -185,6 +196,7 @@ fn environment(at: &str, env: &BTreeMap<String, String>, file: &Topology, out: &
             out.report(code::INVALID_VALUE, [&at], problem, remedy);
         }
     }
+
     for name in env.keys() {
         let help = match identity(name) {
             Some(instead) => format!("delete it: {instead}"),
@@ -274,21 +286,25 @@ pub(super) fn voters(file: &Topology, out: &mut Findings) {
         let help = format!("use {less} or {more}, or set `policy.allowEvenVoters: true`");
         out.report("E0119", ["/members#"], message, help);
     }
+
     if let [(first, _), (second, _), ..] = learners.as_slice() {
         let help = "etcd allows one learner at a time, unless --max-learners says more";
         let message = "more than one member stays a learner";
         let (first, second) = (format!("{first}/role"), format!("{second}/role"));
         out.report("W0202", [&first, &second], message, help);
     }
+
     zones(file, &voters, out);
 }
 
+/// Checks that losing one zone would not lose quorum, as `policy.zoneSpread` asks.
 fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut Findings) {
     let is_required = match file.policy.zone_spread {
         ZoneSpread::Off => return,
         ZoneSpread::Warn => false,
         ZoneSpread::Require => true,
     };
+
     let mut zones: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (at, member) in voters {
         match &member.zone {
@@ -301,10 +317,12 @@ fn zones(file: &Topology, voters: &[(String, &MemberSpec)], out: &mut Findings) 
             None => {}
         }
     }
+
     // A file with a single zone is not trying to spread voters, so check it only if that is required.
     if zones.len() < 2 && !is_required {
         return;
     }
+
     let (code, all) = (if is_required { "E0120" } else { "W0201" }, voters.len());
     for (zone, members) in zones {
         if let [first, ..] = members.as_slice()

@@ -13,13 +13,14 @@ use crate::topology::source::SourceText;
 /// The nesting limit. A topology has six levels, and a YAML parser's time per token grows with the depth.
 const MAX_DEPTH: usize = 64;
 
-/// `serde_yaml` copies the value of an anchor for each alias. A file without aliases stays below this size.
+/// The size limit for a file with its aliases expanded, because `serde_yaml` copies an anchor's value for each alias. A
+/// file without aliases stays below it.
 pub(super) const MAX_EXPANDED_SIZE: usize = 2 << 20;
 
 /// A YAML value: its byte range, that of its key, and its children by name or index.
 #[derive(Debug, Default)]
 pub(super) struct PositionTree {
-    /// The file that has the value. `None`: the value comes from no text.
+    /// The file that contains the value. `None` if the value does not come from a file.
     source: Option<SourceText>,
     key: Range<usize>,
     value: Range<usize>,
@@ -52,7 +53,7 @@ impl PositionTree {
         }
     }
 
-    /// The location of a value (`/members/0/name`) or a key (`/members/0/name#`). A missing value gets the
+    /// Returns the location of a value (`/members/0/name`) or a key (`/members/0/name#`). A missing value gets the
     /// location of its nearest ancestor. A refused value has none.
     pub(super) fn location(&self, pointer: &str, default: &SourceText) -> Option<Location> {
         let path = pointer.strip_suffix('#');
@@ -63,11 +64,12 @@ impl PositionTree {
                 _ => break,
             }
         }
+
         let range = if path.is_some() { &node.key } else { &node.value };
         (!node.is_refused).then(|| node.source.as_ref().unwrap_or(default).location(range.clone()))
     }
 
-    /// Removes the node of a key. The keys of an alias have none, and get the position of the alias.
+    /// Removes and returns the node of a key. A key inside an alias has no node, and gets the position of the alias.
     pub(super) fn take(&mut self, key: &str) -> Self {
         self.parts.remove(&escaped(key)).unwrap_or_else(|| Self {
             source: self.source.clone(),
@@ -87,7 +89,7 @@ impl PositionTree {
         matches!(text, Some("null" | "Null" | "NULL" | "~"))
     }
 
-    /// The node at `pointer`, created if it does not exist.
+    /// Returns the node at `pointer`, created if it does not exist.
     pub(super) fn part(&mut self, pointer: &str) -> &mut Self {
         let names = pointer.split('/').skip(1);
         names.fold(self, |node, name| node.parts.entry(name.to_owned()).or_default())
@@ -142,6 +144,7 @@ impl<'t> Reader<'t> {
                 "a topology file needs only six levels",
             ));
         }
+
         let size_before = self.size;
         self.count(event, &at)?;
         if let Some(tag) = event.tag().filter(|tag| !tag.is_yaml_core_schema()) {
@@ -149,6 +152,7 @@ impl<'t> Reader<'t> {
             let finding = self.source.finding("E0107", Some(at), message, "write the value itself");
             self.findings.push(finding);
         }
+
         if matches!(event, Event::SequenceStart { .. }) {
             while let Some((event, at)) = self.part(&mut node)? {
                 let part = self.node(&event, at, depth + 1)?;
@@ -160,12 +164,14 @@ impl<'t> Reader<'t> {
             }
         }
         self.anchor_sizes.extend(event.anchor_id().map(|id| (id, self.size - size_before)));
+
         // Only the first line of a multi-line value is shown.
         let first = self.source.text().get(node.value.clone()).and_then(|text| text.lines().next());
         node.value.end = node.value.start + first.map_or(0, |line| line.trim_end().len());
         Ok(node)
     }
 
+    /// Adds a node to the expanded size of the file, and fails if that exceeds the limit.
     fn count(&mut self, event: &Event, at: &Range<usize>) -> Result<(), Finding> {
         self.size += match event.alias_id() {
             // An alias inside its own anchor expands without end.
@@ -175,12 +181,13 @@ impl<'t> Reader<'t> {
         if self.size <= MAX_EXPANDED_SIZE {
             return Ok(());
         }
+
         let message = "YAML aliases expand the file to more than 2 MiB";
         let help = "use fewer aliases: settings for all members belong in the top-level `host`";
         Err(self.source.finding("E0101", Some(at.clone()), message, help))
     }
 
-    /// The next item of a list or mapping, or `None` at its end.
+    /// Returns the next item of a list or mapping, or `None` at its end.
     fn part(
         &mut self,
         whole: &mut PositionTree,
@@ -190,6 +197,7 @@ impl<'t> Reader<'t> {
         Ok(event.is_node().then_some((event, at)))
     }
 
+    /// Reads one entry of a mapping, and reports merge keys and duplicate keys.
     fn field(
         &mut self,
         key: &Event,
@@ -201,10 +209,12 @@ impl<'t> Reader<'t> {
             let (message, help) = ("a key is not text", "write a name");
             return Err(self.source.finding("E0104", Some(at), message, help));
         };
+
         self.node(key, at.clone(), depth)?;
         let (event, value) = self.next()?;
         let mut part = self.node(&event, value, depth + 1)?;
         part.key = at.clone();
+
         if name == "<<" {
             let (message, help) = ("merge keys are not supported", "write the fields out");
             self.findings.push(self.source.finding("E0108", Some(at.clone()), message, help));
