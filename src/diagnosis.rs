@@ -1,4 +1,4 @@
-//! The verdicts of `doctor`: what the measurements mean. Nothing here does I/O.
+//! Turns the measurements of `doctor` into findings. Nothing here does I/O.
 //!
 //! A finding with the severity of an error needs action. A warning is worth knowing: a healthy cluster may have one.
 //! Each gives the measured number, the limit with its source, and the next command.
@@ -38,7 +38,7 @@ pub(crate) use process::unserved_connections;
 pub(crate) use slow_disk::DiskOperation;
 pub(crate) use slow_links::links;
 
-/// Where the settings come from that are judged without the hosts.
+/// A detail for findings about settings that were checked without reading the hosts: where the values come from.
 const SETTING_SOURCES: &str =
     "these values are flags, `host.env` or defaults; etcd's environment is not visible";
 
@@ -47,7 +47,7 @@ fn log_hint() -> Hint {
         .inspect(Subject::Log { pattern: "took too long" })
 }
 
-/// The findings, the worst first. A cause comes before its symptoms.
+/// Runs the checks on an examination, and returns the findings, most severe first. A cause comes before its symptoms.
 pub fn diagnose(seen: &Examination) -> Vec<Finding> {
     let mut findings = cpu::findings(seen);
     findings.extend(slow_disk::findings(seen));
@@ -60,6 +60,7 @@ pub fn diagnose(seen: &Examination) -> Vec<Finding> {
     findings.extend(what_fills_the_database::findings(seen));
     findings.extend(missing_metrics(seen));
     findings.extend(open_access::open_to_everybody(seen));
+
     findings.sort_by_key(|finding| Reverse(finding.severity));
     findings
 }
@@ -68,12 +69,12 @@ pub(crate) fn needs_action(finding: &Finding) -> bool {
     finding.severity > Severity::Warning
 }
 
-/// A finding that needs action if it `is_urgent`, and is only worth knowing otherwise.
+/// Builds an error if `is_urgent`, and a warning otherwise.
 fn finding(is_urgent: bool, code: &'static str, message: String) -> Finding {
     if is_urgent { Finding::error(code, message) } else { Finding::warning(code, message) }
 }
 
-/// Without the metrics, finding nothing does not mean that all is well.
+/// Reports members that answer but whose metrics could not be read, so that they do not pass as healthy unchecked.
 fn missing_metrics(seen: &Examination) -> Option<Finding> {
     let lacks_them =
         |member: &&ExaminedMember| member.contact == Contact::Answers && member.speed.is_none();
@@ -81,6 +82,7 @@ fn missing_metrics(seen: &Examination) -> Option<Finding> {
     if members.is_empty() {
         return None;
     }
+
     let message =
         format!("the disk, links and process of {} could not be checked", listed(members));
     let finding = Finding::problem("W0730", message)
@@ -90,7 +92,7 @@ fn missing_metrics(seen: &Examination) -> Option<Finding> {
     Some(finding)
 }
 
-/// The members for which a measure has something to say.
+/// The members that fail a check, with one line of evidence for each.
 struct Affected<'e> {
     members: Vec<&'e ExaminedMember>,
     names: String,
@@ -98,6 +100,7 @@ struct Affected<'e> {
 }
 
 impl<'e> Affected<'e> {
+    /// Collects the members for which `measure` returns evidence. Returns `None` if there are none.
     fn find<T>(
         measured: impl Iterator<Item = (&'e ExaminedMember, T)>,
         measure: impl Fn(&ExaminedMember, T) -> Option<String>,
@@ -109,7 +112,7 @@ impl<'e> Affected<'e> {
     }
 }
 
-/// `median 192 ms, p99 255 ms, mean 221 ms, from 230 samples`
+/// Summarizes a histogram, as in `median 192 ms, p99 255 ms, mean 221 ms, from 230 samples`.
 fn figures(times: &Histogram) -> String {
     let shown = |time: Option<Duration>| latency(time.unwrap_or_default());
     let (median, mean) = (shown(times.median()), shown(times.mean()));
@@ -121,7 +124,7 @@ fn figures(times: &Histogram) -> String {
     }
 }
 
-/// `m1`, `m1 and m2`, `m1, m2 and m3`
+/// Joins names into an English list: `m1`, `m1 and m2`, or `m1, m2 and m3`.
 pub(crate) fn listed(names: impl IntoIterator<Item = impl ToString>) -> String {
     let names: Vec<_> = names.into_iter().map(|name| name.to_string()).collect();
     match names.split_last() {

@@ -1,4 +1,4 @@
-//! Notes the settings that make healthy members treat the same client differently. Only the hosts show them.
+//! Reports settings that make healthy members treat the same client differently. This check needs the hosts.
 
 use super::differing_settings::difference;
 use crate::base::finding::Finding;
@@ -33,8 +33,9 @@ struct ServingMember<'a> {
     settings: &'a Values,
 }
 
-/// Compares the members with each other, and their listeners with their certificates. Skips the settings that
-/// `differing_settings.rs` has compared without the hosts.
+/// Compares the healthy members' client-facing settings, and checks their listeners against their certificates.
+///
+/// `is_compared` selects the settings to skip, because `differing_settings.rs` has compared them without the hosts.
 pub(crate) fn client_setting_notes(
     live: &Observation,
     hosts: &Sites,
@@ -58,6 +59,7 @@ pub(crate) fn client_setting_notes(
     notes
 }
 
+/// Warns if the effective value of a setting differs between members.
 fn compare(key: &Key, default: &str, members: &[ServingMember<'_>]) -> Option<Finding> {
     let mut values = Vec::<(String, String)>::new();
     for serving in members {
@@ -81,6 +83,7 @@ impl ServingMember<'_> {
         (!is_ignored).then_some(value)
     }
 
+    /// Warns about client listeners that the member's certificate is not valid for, or that lack TLS.
     fn check_listeners(&self) -> Option<Finding> {
         let Self { member, facts, settings } = self;
         let path = facts.supervisor.host_path(settings.get("ETCD_CERT_FILE")?)?;

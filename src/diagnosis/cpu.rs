@@ -1,8 +1,8 @@
-//! Whether a process gets the CPU that it needs, and what it spends it on.
+//! Checks whether etcd gets enough CPU time, and what it spends that time on.
 //!
-//! No metric shows a CPU limit. But a paused process is late even with answers that need neither a disk nor a peer.
-//! This machine or the way from it can delay those too, so a member is blamed only if there is a second witness:
-//! late heartbeats, another member that answers promptly, or a short way from a machine that is itself on time.
+//! No metric shows a CPU limit, but a paused process is late even with answers that need neither a disk nor a peer.
+//! This machine or the network can delay those answers too, so blaming a member needs a second piece of evidence: late
+//! heartbeats, another member that answers promptly, or a short round trip while this machine has few delays itself.
 
 use std::time::Duration;
 
@@ -13,34 +13,34 @@ use crate::base::help::{Hint, Subject};
 use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::speed::{Process, Speed};
 
-/// Half of the period in which Linux enforces a CPU limit.
+/// The delay that counts as a pause: half of the period in which Linux enforces a CPU limit.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// A milder limit still pauses a process for this long.
+/// The delay that counts as a brief pause, as caused by a milder CPU limit.
 const BRIEF_PAUSE: Duration = Duration::from_millis(20);
 
-/// A network that is this quick does not hold up every fifth answer by a [`PAUSE`].
+/// The round trip below which the network is too fast to delay every fifth answer by a [`PAUSE`].
 const LOW_ROUND_TRIP: Duration = Duration::from_millis(2);
 
-/// A long pause delays only one ping, so two of this length are enough.
+/// The delay that counts as a long pause. Such a pause delays only one ping, so two are enough evidence.
 const LONG_PAUSE: Duration = Duration::from_millis(500);
 
-/// Fewer answers do not show that a member is prompt.
+/// The minimum number of samples needed to show that a member, or this machine, is prompt.
 const WITNESS_PINGS: u64 = 12;
 
-/// From this percentage on, a core counts as fully used.
+/// The CPU percentage at which a core counts as fully used.
 const BUSY: u64 = 85;
 
 /// An idle etcd stays below this percentage of a core.
 const IDLE: u64 = 15;
 
-/// The percentage of a core that one login in a second takes, at most, with etcd's default `--bcrypt-cost`.
+/// The most CPU that one login per second takes with etcd's default `--bcrypt-cost`, in percent of a core.
 const LOGIN_COST: u64 = 10;
 
-/// Logins may take this percentage of a core.
+/// The percentage of a core that logins may take before they are a problem.
 const LOGIN_LIMIT: u64 = 25;
 
-/// Fewer late heartbeats than this may come from one stall.
+/// The minimum number of late heartbeats to report. Fewer may come from a single stall.
 const LATE_HEARTBEATS: u64 = 10;
 
 fn cpu_hint() -> Hint {
@@ -54,7 +54,8 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     causes.into_iter().chain([late_heartbeats(seen)]).flatten().collect()
 }
 
-/// Whether slow requests are the cause of a lack of CPU, and not its result: on average, each takes 10 ms of CPU time.
+/// Whether expensive requests use up a member's CPU. Slow requests count as the cause, and not as a symptom, only if
+/// the average request takes at least 10 ms of CPU time.
 pub(super) fn is_saturated(seen: &Examination, member: &ExaminedMember) -> bool {
     let Some(process) = &member.process else { return false };
     let load = process.per_second;
@@ -66,6 +67,7 @@ pub(super) fn is_saturated(seen: &Examination, member: &ExaminedMember) -> bool 
         && slow_requests(member).is_some()
 }
 
+/// Returns a line of evidence if the member had more than one slow request in the window.
 fn slow_requests(member: &ExaminedMember) -> Option<String> {
     let slow = &member.speed.as_ref()?.slow_applies;
     let (recent, all) = (slow.in_window(), slow.since_start);
@@ -77,6 +79,7 @@ fn expensive_requests(seen: &Examination) -> Option<Finding> {
     let Affected { members, names, evidence } = Affected::find(seen.processes(), |member, _| {
         slow_requests(member).filter(|_| is_saturated(seen, member))
     })?;
+
     let message = format!("expensive requests use all the CPU that etcd gets on {names}");
     let finding = Finding::problem("W0714", message).details(evidence);
     let finding = finding.details(members.iter().copied().filter_map(work)).help(log_hint());
@@ -84,18 +87,21 @@ fn expensive_requests(seen: &Examination) -> Option<Finding> {
     Some(if has_no_limit { finding } else { finding.help(cpu_hint()) })
 }
 
-/// The processes whose own load does not explain late answers.
+/// Returns the members, with their processes, whose own load does not explain late answers.
 fn unsaturated(seen: &Examination) -> impl Iterator<Item = (&ExaminedMember, &Process)> {
     seen.processes().filter(|(it, own)| !uses_all_cores(own) && !is_saturated(seen, it))
 }
 
+/// Whether the member's process is being paused, judging by late heartbeats or by late pings with a second piece of
+/// evidence.
 pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
     let (Some(process), Some(speed)) = (&member.process, &member.speed) else { return false };
     if !is_uneven(process) {
         // A leader also sends no heartbeat while it waits for its disk.
         return speed.late_heartbeats.keeps_rising() && !has_waited_for_disk(speed);
     }
-    // A witness gets no more leeway than the suspect, or one that is always slow would pass as prompt.
+
+    // Other members get no more leeway than this one, or a member that is always slow would pass as prompt.
     let leeway = process.pings.shortest().unwrap_or_default() + PAUSE;
     let is_prompt = |other: &Process| {
         let late = other.pings.count_from(other.pings.shortest().unwrap_or_default() + leeway);
@@ -105,11 +111,13 @@ pub(super) fn is_stalled(seen: &Examination, member: &ExaminedMember) -> bool {
     let has_proven_pauses = |(other, speed): (&ExaminedMember, &Speed)| {
         speed.late_heartbeats.in_window() > 0 && other.process.as_ref().is_some_and(is_uneven)
     };
+
     is_network_path_reliable(seen, process)
         || seen.speeds().any(has_proven_pauses)
         || seen.processes().any(|(_, other)| is_prompt(other))
 }
 
+/// Whether both the network and this machine are too fast to explain a process's late pings.
 fn is_network_path_reliable(seen: &Examination, process: &Process) -> bool {
     let own = &seen.own_delays;
     process.pings.shortest().is_some_and(|way| way < LOW_ROUND_TRIP)
@@ -123,12 +131,12 @@ pub(super) fn lacks_cpu(seen: &Examination, member: &ExaminedMember) -> bool {
     is_stalled(seen, member) || is_saturated(seen, member) || member.process.iter().any(is_busy)
 }
 
-/// Whether its answers are even enough to measure a link with.
+/// Whether a member has enough CPU, and answers evenly enough, for its response times to measure a link.
 pub(super) fn is_steady(seen: &Examination, member: &ExaminedMember) -> bool {
     !lacks_cpu(seen, member) && !member.process.as_ref().is_some_and(is_uneven)
 }
 
-/// `m1 uses 93 % of a core, and in each second handles 12 logins and 300 reads`
+/// Describes a member's CPU use and load: `m1 uses 93 % of a core, and in each second handles 12 logins and 300 reads`.
 pub(super) fn work(member: &ExaminedMember) -> Option<String> {
     let process = member.process.as_ref()?;
     let load = client_load(process).map(|load| format!(", and in each second handles {load}"));
@@ -145,6 +153,7 @@ fn client_load(process: &Process) -> Option<String> {
     ];
     let counts = counts.iter().filter(|(count, _)| *count > 1);
     let mut parts: Vec<_> = counts.map(|(count, what)| format!("{count} {what}")).collect();
+
     if load.sent_bytes >= 1 << 20 {
         parts.push(format!("{} of answers", Size(load.sent_bytes)));
     }
@@ -157,7 +166,8 @@ fn has_waited_for_disk(speed: &Speed) -> bool {
         .any(|times| times.in_window.count_from(PAUSE) > 0)
 }
 
-/// The quickest ping shows the way from this machine, and a longer way varies more.
+/// Returns the time from which a ping counts as late. It grows with the fastest ping, because a longer network path
+/// varies more.
 fn late_from(process: &Process) -> Duration {
     process.pings.shortest().unwrap_or_default() * 2 + PAUSE
 }
@@ -166,12 +176,14 @@ fn late_pings(process: &Process) -> u64 {
     process.pings.count_from(late_from(process))
 }
 
+/// Whether at least four pings and a fifth of all were late, or at least two were very late.
 fn is_uneven(process: &Process) -> bool {
     let (late, pings) = (late_pings(process), &process.pings);
     (late >= 4 && late * 5 >= pings.count())
         || pings.count_from(LONG_PAUSE.max(late_from(process) * 3)) >= 2
 }
 
+/// Describes how many pings a member answered late.
 fn pauses(member: &ExaminedMember, process: &Process) -> Option<String> {
     let (late, pings) = (late_pings(process), &process.pings);
     let role = if member.leader { ", the leader," } else { "" };
@@ -191,6 +203,7 @@ fn stalls(seen: &Examination) -> Option<Finding> {
         let late = member.speed.as_ref()?.late_heartbeats.in_window();
         (late > 0).then(|| format!("heartbeats that {member} has sent late in the window: {late}"))
     });
+
     let finding = Finding::problem(
         "W0717",
         format!("etcd stalls on {names}: it gets too little CPU, or is paused"),
@@ -222,10 +235,12 @@ fn brief_pauses(seen: &Examination) -> Option<Finding> {
             )
         })
     })?;
+
     let message = format!("etcd often pauses briefly on {names}, as under a CPU limit");
     Some(Finding::warning("W0717", message).details(evidence).help(cpu_hint()))
 }
 
+/// Warns about late answers that may come from either the member's CPU or the network.
 fn uneven_answers(seen: &Examination) -> Option<Finding> {
     let Affected { names, evidence, .. } = Affected::find(unsaturated(seen), |member, process| {
         pauses(member, process).filter(|_| is_uneven(process))
@@ -242,6 +257,7 @@ fn late_heartbeats(seen: &Examination) -> Option<Finding> {
         (late >= LATE_HEARTBEATS.max(uptime / 600) && !is_explained)
             .then(|| format!("{member}: {late} in {}", age(uptime)))
     })?;
+
     let mut speeds = members.iter().filter_map(|member| member.speed.as_ref());
     let when = if speeds.any(|speed| speed.late_heartbeats.in_window() > 0) {
         "repeatedly"
@@ -265,12 +281,14 @@ fn high_use(seen: &Examination) -> Option<Finding> {
             let is_explained = has_costly_logins(process) || is_saturated(seen, member);
             work(member).filter(|_| is_high && !is_explained)
         })?;
+
     let processes = members.iter().filter_map(|member| member.process.as_ref());
     let message = match client_load(processes.max_by_key(|process| process.cpu_percent)?) {
         _ if is_urgent => format!("etcd uses all of its CPU cores on {names}"),
         Some(load) => format!("CPU use is high on {names}, with {load} a second"),
         None => format!("CPU use is high on {names}"),
     };
+
     let slow: Vec<_> = members.iter().filter_map(|it| slow_requests(it)).collect();
     let mut finding = finding(is_urgent, "W0717", message)
         .details(evidence)
@@ -280,9 +298,10 @@ fn high_use(seen: &Examination) -> Option<Finding> {
     Some(finding.help("reduce that load, or give etcd more cores"))
 }
 
+/// Whether logins account for a significant part of the process's CPU use.
 fn has_costly_logins(process: &Process) -> bool {
     let cost = process.per_second.logins.saturating_mul(LOGIN_COST);
-    // A process with a CPU limit may never reach the usual one.
+    // A process with a CPU limit may never reach `LOGIN_LIMIT`.
     let limit = if is_uneven(process) { LOGIN_COST } else { LOGIN_LIMIT };
     process.cpu_percent.is_some_and(|used| used.min(cost) >= limit.max(used / 4))
 }
@@ -292,6 +311,7 @@ fn logins(seen: &Examination) -> Option<Finding> {
     let Affected { names, evidence, .. } = Affected::find(seen.processes(), |member, process| {
         work(member).filter(|_| process.per_second.logins > 1 || has_costly_logins(process))
     })?;
+
     let finding = finding(is_urgent, "W0718", format!("frequent logins take CPU time on {names}"))
         .details(evidence)
         .detail(

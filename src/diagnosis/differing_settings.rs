@@ -1,4 +1,4 @@
-//! Whether the members agree with each other: in their settings, and in their clocks.
+//! Checks that the members' settings and clocks agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,13 +11,15 @@ use crate::evidence::examination::Examination;
 
 pub(super) const DEFAULT_HEARTBEAT_MILLISECONDS: u64 = 100;
 
-/// etcd does not start with an election timeout of fewer heartbeats. But it compares only its own two settings.
+/// The minimum election timeout, in heartbeat intervals. etcd enforces it at startup, but not across members.
 const HEARTBEATS: u64 = 5;
 
-/// A clock is read in whole seconds, and its answer may take three.
+/// The smallest clock difference between members to report. A clock is read in whole seconds, and the answer may take
+/// three seconds.
 const CLOCK_SECONDS: u64 = 5;
 
-/// Other commands judge certificates and backups by this machine's clock, for which hours do not matter.
+/// The smallest offset of this machine's clock to report. Other commands use that clock for the age of certificates and
+/// backups, where a few hours do not matter.
 const OWN_CLOCK_SECONDS: u64 = 24 * 60 * 60;
 
 fn same_values_hint() -> Hint {
@@ -41,6 +43,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
         let finding = difference(&format!("`{name}`"), values);
         Some(finding?.detail(SETTING_SOURCES))
     });
+
     [early_elections(seen), quotas(seen), clocks(seen), own_clock(seen), shared_name(seen)]
         .into_iter()
         .chain(differences)
@@ -48,7 +51,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
         .collect()
 }
 
-/// `values` has each value with the name of its member.
+/// Warns if the members have different values for `what`. `values` yields pairs of a value and a member's name.
 pub(super) fn difference(
     what: &str,
     values: impl Iterator<Item = (String, String)>,
@@ -57,13 +60,15 @@ pub(super) fn difference(
     for (value, member) in values {
         groups.entry(value).or_default().push(member);
     }
+
     let groups: Vec<_> =
         groups.iter().map(|(value, members)| format!("{value} on {}", listed(members))).collect();
     let message = format!("{what} differs: {}", groups.join("; "));
     (groups.len() > 1).then(|| Finding::warning("W0725", message).help(same_values_hint()))
 }
 
-/// etcd tells members apart by their ids, and lets a copied settings file pass.
+/// Warns if several members have the same name, as after copying a settings file. etcd allows that, because it
+/// identifies members by id.
 fn shared_name(seen: &Examination) -> Option<Finding> {
     seen.members.iter().find_map(|member| {
         let alike = seen.members.iter().filter(|other| other.name == member.name);
@@ -83,18 +88,21 @@ fn quotas(seen: &Examination) -> Option<Finding> {
     Some(finding.detail("the smallest quota stops the writes of the whole cluster"))
 }
 
+/// Reports an election timeout that is too short for another member's heartbeat interval.
 fn early_elections(seen: &Examination) -> Option<Finding> {
     let timings = seen.members.iter().filter_map(|member| {
         let number = |name| Key::number(member.settings.shared.get(name)?.as_str());
         let (interval, timeout) =
             (number("ETCD_HEARTBEAT_INTERVAL")?, number("ETCD_ELECTION_TIMEOUT")?);
-        // A member whose own two values do not fit has one of them from a source that is not known here.
+        // If a member's own two values conflict, one of them must be overridden by a source that is not visible here.
         (timeout / HEARTBEATS >= interval).then_some((member, interval, timeout))
     });
+
     let (sender, interval, _) = timings.clone().max_by_key(|(_, interval, _)| *interval)?;
     let patience = timings.clone().map(|(_, _, timeout)| timeout).min()?;
     let waiters =
         listed(timings.filter(|(_, _, timeout)| *timeout == patience).map(|(member, ..)| member));
+
     (patience / HEARTBEATS < interval).then(|| {
         Finding::problem("W0725", format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
             .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and an election starts after {patience} ms"))

@@ -1,4 +1,4 @@
-//! Whether the leader keeps changing, apart from the moves that maintenance needs.
+//! Checks for frequent leader changes, other than the transfers that maintenance needs.
 
 use super::{finding, listed};
 use crate::base::amount::age;
@@ -10,12 +10,12 @@ use crate::evidence::speed::{Counter, Speed};
 /// etcd's mixin alerts at this many changes within 15 minutes.
 const CHANGES: u64 = 4;
 
-/// How often a member must have seen the leader change.
+/// A threshold for the leader changes that a member has seen. Reaching either field is enough.
 #[derive(Clone, Copy)]
 struct Rate {
-    /// The time for [`CHANGES`] changes, on average since the member's start.
+    /// The period in which [`CHANGES`] changes must occur, averaged over the member's uptime.
     period_seconds: u64,
-    /// That average hides recent changes on a member that has run for long.
+    /// The number of changes in the measurement window. On a long-running member, the average hides recent changes.
     in_window: u64,
 }
 
@@ -56,6 +56,7 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
         }
         _ => "the leader changes often".to_owned(),
     };
+
     let counts = affected.iter().map(|(member, speed)| {
         let (changes, time) = (&speed.leader_changes, speed.uptime_seconds.map(age));
         let time = time.map_or("since its start".to_owned(), |time| format!("in {time}"));
@@ -77,6 +78,7 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
     let requested = (requested > 0).then(|| {
         format!("changes that a client has asked for, as with `etcdctl move-leader`: {requested}")
     });
+
     let finding = finding(is_urgent, "W0712", message)
         .details(counts.chain(leaders).chain(requested).chain(late))
         .detail(format!("limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` shows the recent rate"))
@@ -84,7 +86,7 @@ pub(super) fn frequent_elections(seen: &Examination) -> Option<Finding> {
     Some(finding)
 }
 
-/// etcd does not say who has asked for a transfer, so many of them are still worth a note.
+/// Warns about frequent leader transfers. They may be maintenance, but etcd does not say who requested them.
 fn frequent_transfers(seen: &Examination) -> Option<Finding> {
     let count = transfers(seen).since_start;
     let uptime = seen.speeds().filter_map(|(_, speed)| speed.uptime_seconds).max()?;
@@ -103,7 +105,7 @@ fn transfers(seen: &Examination) -> Changes {
     }
 }
 
-/// How many of the changes that a member has seen may be etcdplan's own.
+/// Estimates how many of the leader changes that `witness` has seen were caused by etcdplan.
 fn planned(seen: &Examination, witness: &Speed) -> Changes {
     let transfers = transfers(seen);
     match seen.last_apply {
@@ -111,7 +113,7 @@ fn planned(seen: &Examination, witness: &Speed) -> Changes {
         // No apply runs, so something else moves the leadership.
         Some(ApplyState::Finished) if transfers.in_window > 0 => Changes::default(),
         Some(_) => {
-            // A member that has restarted since has forgotten the transfer before its stop.
+            // A member that has restarted since then no longer counts the transfer that preceded its stop.
             let is_younger = |speed: &Speed| {
                 speed.uptime_seconds.map(|uptime| uptime + 1) < witness.uptime_seconds
             };
@@ -129,6 +131,7 @@ impl Rate {
             || speed.uptime_seconds.is_some_and(|uptime| self.is_average(all, uptime))
     }
 
+    /// Whether `changes` within `seconds` are enough to reach this rate.
     const fn is_average(self, changes: u64, seconds: u64) -> bool {
         changes >= CHANGES
             && changes.saturating_mul(self.period_seconds) >= CHANGES.saturating_mul(seconds)

@@ -1,7 +1,8 @@
-//! Whether the WAL takes far more space than the data.
+//! Checks whether the WAL takes far more space than the database.
 //!
-//! etcd deletes a WAL file only once a raft snapshot has passed it, and writes that snapshot after a number of entries,
-//! whatever their size (`purgeFile` and `shouldSnapshotToDisk` in `server.go`). With large values, the disk fills first.
+//! etcd deletes a WAL file only once a raft snapshot covers it, and writes that snapshot after a number of entries,
+//! whatever their size (`purgeFile` and `shouldSnapshotToDisk` in `server.go`). With large values, the disk fills
+//! first.
 
 use super::outage::HostEvidence;
 use super::{finding, listed};
@@ -14,13 +15,13 @@ use crate::evidence::examination::Examination;
 use crate::evidence::hosts::{Site, variables};
 use crate::topology::Topology;
 
-/// etcd begins a new file at this size (`SegmentSizeBytes` in `wal.go`).
+/// The size at which etcd starts a new WAL file (`SegmentSizeBytes` in `wal.go`).
 const FILE_BYTES: u64 = 64_000_000;
 
 /// The default of `--max-wals`.
 const KEPT_FILES: u64 = 5;
 
-/// On a disk with room, a WAL up to this many times the size of the database is usual.
+/// The largest ratio of WAL size to database size that counts as normal, if the disk has enough space.
 const USUAL_RATIO: u64 = 10;
 
 const COUNT: &str = "ETCD_SNAPSHOT_COUNT";
@@ -28,15 +29,17 @@ const COUNT: &str = "ETCD_SNAPSHOT_COUNT";
 struct LargeWal {
     name: String,
     bytes: u64,
-    /// Whether it takes more than its disk has left.
+    /// Whether the WAL is larger than the free space on its disk.
     lacks_room: bool,
     evidence: String,
     /// A snapshot count with which the WAL stays small, unless the member already has one.
     better_count: Option<u64>,
+    /// Whether `--max-wals` is unlimited, or above its default.
     keeps_more_files: bool,
 }
 
-/// A note, or a problem if a disk could not take as much again.
+/// Reports oversized WALs, with the settings that shrink them. The finding is an error if a WAL is larger than its
+/// disk's free space, and a warning otherwise.
 pub fn large_wal(
     evidence: &HostEvidence,
     seen: &Examination,
@@ -46,17 +49,20 @@ pub fn large_wal(
     let version = live.and_then(|live| live.version);
     let all: Vec<_> =
         sites.iter().filter_map(|site| LargeWal::find(site, version, seen, file)).collect();
+
     let size = Size(all.iter().map(|wal| wal.bytes).max()?);
     let count = all.iter().filter_map(|wal| wal.better_count).min();
     let cause = if count.is_some() { "the snapshot count" } else { "`--max-wals`" };
     let names = listed(all.iter().map(|wal| &wal.name));
     let message = format!("the WAL takes {size} on {names}, because of {cause}");
+
     let count = count.map(|count| format!("`{COUNT}: \"{count}\"`"));
     let files = all.iter().any(|wal| wal.keeps_more_files);
     let files = files.then(|| format!("`ETCD_MAX_WALS: \"{KEPT_FILES}\"`"));
     let settings = listed(count.into_iter().chain(files));
     let voters = live.map_or(sites.len(), |live| live.standing().voters);
     let flags = [Flag::RESTART_ALL].into_iter().chain((voters <= 2).then_some(Flag::AllowOutage));
+
     finding(all.iter().any(|wal| wal.lacks_room), "W0740", message)
         .details(all.iter().map(|wal| &wal.evidence))
         .detail("etcd keeps every write since its last raft snapshot, and at least `--max-wals` files; never delete one manually")
@@ -65,6 +71,7 @@ pub fn large_wal(
 }
 
 impl LargeWal {
+    /// Measures a host's WAL. Returns `None` unless it is oversized and a different setting would shrink it.
     fn find(
         site: &Site,
         version: Option<Version>,
@@ -77,6 +84,7 @@ impl LargeWal {
         // etcd deletes files every 30 s, so a busy member often has one more than it keeps.
         let files = u64::try_from(starts.len()).ok().filter(|files| *files > KEPT_FILES + 1)?;
         let bytes = files * FILE_BYTES;
+
         let own_disk =
             facts.data.wal_dir.as_ref().and_then(|it| facts.readiness.file_systems.get(it));
         let free =
@@ -93,7 +101,9 @@ impl LargeWal {
         let is_recent = version.or(facts.readiness.version) >= Some(Version::new(3, 6, 0));
         let default = if is_recent { 10_000 } else { 100_000 };
         let count = of_flag.or(setting(COUNT)).filter(|count| *count > 0).unwrap_or(default);
-        // The entries of the two newest full files, rounded down. A start then finds a snapshot overdue.
+
+        // Suggest the number of entries in the two newest full files, rounded down, so that a snapshot is due at the
+        // next start.
         let entries = starts.last()?.checked_sub(*starts.iter().nth_back(2)?)?;
         let fitting = entries - entries % 10_u64.pow(entries.checked_ilog10()?);
         // If snapshots have passed most of the files, something else keeps them.

@@ -48,7 +48,8 @@ pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
     on_hosts.findings(headline).into_iter().chain(inferred).collect()
 }
 
-/// The problems on a member's host, or else those of the few settings that are known without the host.
+/// Returns the problems in a member's settings: those found on its host, or else those in the few settings that are
+/// visible without the host.
 pub(super) fn problems(examination: &Examination, member: &ExaminedMember) -> Vec<SettingProblem> {
     if let Some(problems) = examination.setting_problems.get(&member.id) {
         return problems.clone();
@@ -67,6 +68,7 @@ pub(super) fn problems(examination: &Examination, member: &ExaminedMember) -> Ve
     MemberSettings { values, ..MemberSettings::default() }.problems()
 }
 
+/// Builds the finding for a problem: an error if the setting blocks requests, and a warning otherwise.
 fn headline(problem: &SettingProblem, members: &str) -> Finding {
     let finding = warning(problem, members);
     if problem.effect == SettingEffect::BlocksRequests { finding.into_error() } else { finding }

@@ -1,6 +1,6 @@
-//! Whether a member keeps up with its clients: proposals, applies, reads and watchers.
+//! Checks whether each member keeps up with its clients: proposals, applies, reads and watchers.
 //!
-//! Only what lasts through the window counts. A single stall shows in all of these at once, and passes.
+//! Only conditions that last through the measurement window count. A single stall affects all of these briefly.
 
 use std::time::Duration;
 
@@ -13,7 +13,8 @@ use crate::evidence::speed::{Counter, Reads};
 /// How long a linearizable read may wait on one LAN. etcd's mixin alerts at this time for any request.
 const READ_LIMIT: Duration = Duration::from_millis(150);
 
-/// With more unapplied entries, etcd refuses writes (`maxGapBetweenApplyAndCommitIndex` in `v3_server.go`).
+/// The number of unapplied entries above which etcd refuses writes (`maxGapBetweenApplyAndCommitIndex` in
+/// `v3_server.go`).
 const BACKLOG: u64 = 5000;
 
 /// etcd's mixin alerts at this many failed proposals in a second.
@@ -22,7 +23,7 @@ const FAILURES: u64 = 5;
 /// etcd's default `--warning-apply-duration`.
 const SLOW_APPLY: Duration = Duration::from_millis(100);
 
-/// Fewer slow requests than this may come from one stall.
+/// The minimum number of slow requests since a member's start to report. Fewer may come from a single stall.
 const MANY_SLOW_APPLIES: u64 = 20;
 
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
@@ -33,12 +34,13 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     others.into_iter().chain(delays.into_iter().flatten()).flatten().collect()
 }
 
-/// A read may have to wait for the batch before its own, and so covers the distance twice.
+/// Returns how long a member's linearizable read may take. Network latency counts twice, because a read may have to
+/// wait for the previous batch.
 pub(crate) fn read_limit(seen: &Examination, member: &ExaminedMember) -> Duration {
     READ_LIMIT + slow_links::distance(seen, member) * 2
 }
 
-/// How the findings rate a member's reads. `None`: they do not mention them.
+/// Returns the severity of the finding about a member's slow reads, or `None` if there is no such finding.
 pub(crate) fn read_severity(seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
     // Without a leader, the reads have failed.
     seen.leader().filter(|_| !member.leaderless)?;
@@ -46,7 +48,8 @@ pub(crate) fn read_severity(seen: &Examination, member: &ExaminedMember) -> Opti
     is_slow.then(|| if has_cause(seen, member) { Severity::Warning } else { Severity::Error })
 }
 
-/// Whether a problem was found that delays this member: on itself, on the leader, or on so many that each quorum has one.
+/// Whether a slow disk, CPU or link explains this member's delays: its own, the leader's, or those of so many members
+/// that every quorum is affected.
 fn has_cause(seen: &Examination, member: &ExaminedMember) -> bool {
     let impaired = seen.members.iter().filter(|member| {
         slow_disk::is_slow(seen, member)
@@ -58,12 +61,14 @@ fn has_cause(seen: &Examination, member: &ExaminedMember) -> bool {
         || impaired.len() * 2 >= seen.members.len()
 }
 
-/// A symptom needs no action of its own, and its member may be healthy.
+/// Builds the finding for slow requests or reads. A symptom of another problem is only a warning, because it needs no
+/// action of its own and its member may be healthy.
 fn delay(code: &'static str, what: &str, affected: Affected<'_>, is_symptom: bool) -> Finding {
     let Affected { members, names, evidence } = affected;
     if is_symptom {
         return Finding::warning(code, format!("as a result, {what} on {names}")).details(evidence);
     }
+
     Finding::error(code, format!("{what} on {names}"))
         .details(evidence)
         .details(members.into_iter().filter_map(cpu::work))
@@ -78,6 +83,7 @@ fn backlog(seen: &Examination) -> Option<Finding> {
             format!("{member} had at least {pending} pending proposals and {unapplied} unapplied entries")
         })
     })?;
+
     let finding = Finding::problem("W0713", format!("writes pile up on {names}"))
         .details(evidence)
         .detail(format!(
@@ -97,6 +103,7 @@ fn failed_proposals(seen: &Examination) -> Option<Finding> {
             )
         })
     })?;
+
     let most = seen.speeds().map(|(_, speed)| speed.failed_proposals.in_window()).max()?;
     let finding =
         finding(most > FAILURES * seen.window_seconds?, "W0713", format!("writes fail on {names}"))
@@ -118,12 +125,14 @@ fn slow_applies(seen: &Examination, is_symptom: bool) -> Option<Finding> {
             )
         })
     })?;
+
     let limit =
         format!("limit: {} to apply a write or to serve a read (etcd's FAQ)", latency(SLOW_APPLY));
     Some(delay("W0714", "requests take too long", affected, is_symptom).detail(limit))
 }
 
-/// A client that lists all keys every few seconds falls into a short window only once or twice.
+/// Warns about slow requests that are frequent over a member's uptime, but not in the window. A client that lists all
+/// keys every few seconds appears in a short window only once or twice.
 fn occasional_slow_applies(seen: &Examination) -> Option<Finding> {
     let members = seen.speeds().filter(|(member, _)| !has_cause(seen, member));
     let Affected { names, evidence, .. } = Affected::find(members, |member, speed| {
@@ -132,6 +141,7 @@ fn occasional_slow_applies(seen: &Examination) -> Option<Finding> {
         (is_often && !is_lasting(slow, slow_applies_of_clients(seen, member)?))
             .then(|| format!("{member}: {} in {}", slow.since_start, age(uptime)))
     })?;
+
     let message = format!("some requests took more than {} on {names}", latency(SLOW_APPLY));
     Some(Finding::warning("W0714", message).details(evidence).help(log_hint()))
 }
@@ -140,20 +150,23 @@ fn is_lasting(slow_applies: &Counter, of_clients: u64) -> bool {
     slow_applies.keeps_rising() && of_clients > 2
 }
 
-/// Those in the window. `None`: the counter says nothing about this member.
+/// Counts a member's slow requests in the window, excluding etcdplan's own reads. Returns `None` if the counter is
+/// missing, or meaningless for this member.
 fn slow_applies_of_clients(seen: &Examination, member: &ExaminedMember) -> Option<u64> {
-    // etcd counts the wait of a linearizable read as well. Far from the quorum or without one, that is any read.
+    // etcd also counts the wait of a linearizable read. Far from the quorum, or without one, every read is slow.
     if seen.leader().is_none()
         || member.leaderless
         || slow_links::distance(seen, member) * 3 > SLOW_APPLY
     {
         return None;
     }
+
     let own = member.reads.as_ref().map_or(0, own_slow_reads);
     Some(member.speed.as_ref()?.slow_applies.in_window().saturating_sub(own))
 }
 
-/// How many of etcdplan's reads the member may have counted as slow. It does not see the way from this machine.
+/// Estimates how many of etcdplan's reads the member counted as slow. The member's timing excludes the round trip from
+/// this machine.
 fn own_slow_reads(reads: &Reads) -> u64 {
     let limit = SLOW_APPLY + reads.serializable.shortest().unwrap_or_default() / 4 * 3;
     reads.linearizable.count_from(limit) + reads.serializable.count_from(limit)
@@ -169,6 +182,7 @@ fn slow_reads(seen: &Examination, is_symptom: bool) -> Option<Finding> {
             latency(wait)
         ))
     })?;
+
     let limit = format!(
         "limit: {} (etcd's mixin), plus twice the latency to the leader and its quorum",
         latency(READ_LIMIT)
@@ -181,6 +195,7 @@ fn slow_watchers(seen: &Examination) -> Option<Finding> {
         let count = speed.slow_watchers.least();
         (count > 0).then(|| format!("{member}: at least {count} throughout the window"))
     })?;
+
     let finding = Finding::problem("W0716", format!("watchers fall behind on {names}"))
         .details(evidence)
         .detail("limit: no watcher may stay behind for the whole window (etcdplan's own); etcd cancels a watch that is behind the compacted revision")

@@ -1,14 +1,16 @@
-//! Whether the members are those of the topology file.
+//! Compares the live members with the topology file.
 
 use crate::base::finding::{Finding, code};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::plan::diff::pair::{Pairing, pair};
 use crate::topology::{MemberSpec, Topology};
 
-/// One line, which changes no exit code: the file is ahead of the cluster before every change.
+/// Returns a one-line warning if the members differ from the file. It does not affect the exit code, because the file
+/// is ahead of the cluster before every change.
 pub fn members_differ(file: &Topology, live: &Observation) -> Option<Finding> {
     // The members of another cluster are not compared.
     file.cluster.check_id(live).ok()?;
+
     let differences: Vec<_> = match pair(file, live) {
         Ok(Pairing { kept, missing, surplus }) => {
             let surplus = surplus.iter().map(|member| format!("{member} is not in the file"));
@@ -18,6 +20,7 @@ pub fn members_differ(file: &Topology, live: &Observation) -> Option<Finding> {
         }
         Err(unclear) => unclear.iter().map(|why| why.message.as_str().to_owned()).collect(),
     };
+
     let message = format!("the members differ from the file: {}", differences.join(", "));
     (!differences.is_empty()).then(|| Finding::warning(code::OTHER_MEMBERS, message))
 }

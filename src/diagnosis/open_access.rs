@@ -1,15 +1,17 @@
-//! Whether clients need neither a certificate nor a user.
+//! Checks whether clients can connect with neither a certificate nor a password.
 
 use super::Affected;
 use crate::base::finding::Finding;
 use crate::evidence::examination::Examination;
 
-/// Only a note: a firewall may be all that the cluster needs, and `doctor` cannot see who passes it.
+/// Warns about members that serve unauthenticated reads. This is not an error, because a firewall may be enough, and
+/// `doctor` cannot see whom it lets through.
 pub(super) fn open_to_everybody(seen: &Examination) -> Option<Finding> {
     let urls = seen.members.iter().filter_map(|member| Some((member, member.open_url.as_ref()?)));
     let Affected { names, evidence, .. } = Affected::find(urls, |member, url| {
         Some(format!("{member}: `{url}` has served a read without a certificate and a password"))
     })?;
+
     Finding::warning("W0741", format!("anybody who reaches {names} can read and change every key"))
         .details(evidence)
         .help("give every client a user and a role, and then turn authentication on: `etcdctl auth enable`")

@@ -1,5 +1,5 @@
-//! Why members are down, and which running members would not come back. This is pure: recorded evidence gives the same
-//! verdict as the hosts.
+//! Diagnoses why members are down, and which running members would not survive a restart. Nothing here does I/O, so
+//! recorded evidence gives the same verdict as the hosts.
 
 mod callers;
 mod crash;
@@ -35,45 +35,49 @@ use place::Place;
 use remedy::Remedies;
 pub(crate) use remedy::{Incident, Remedy};
 
-/// The cluster and its hosts, as they are now.
+/// An observation of the cluster, with a report from each host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HostEvidence {
-    /// Absent if no member answers.
+    /// The observation, or `None` if no member answers.
     pub(crate) live: Option<Observation>,
     pub(crate) reports: Vec<HostReport>,
 }
 
-/// What the hosts explain, and what they foretell.
+/// The diagnosis of the hosts: current incidents, and future risks.
 #[derive(Debug, Default)]
 pub(crate) struct HostVerdict {
     pub incidents: Vec<Incident>,
-    /// If not, all members of the incidents run, and only their logs tell anything.
+    /// Whether a crash loop or a definite fault was found. A running member whose log is the only evidence does not
+    /// count.
     pub has_a_cause: bool,
     /// The listed members that need no other finding: those of the incidents, and those that only wait for them.
     pub explained: Vec<MemberId>,
-    /// What will go wrong later, and the hosts that were not seen. These are errors if they are certain.
+    /// Findings other than incidents, such as future failures and unread hosts. Those that are certain are errors.
     pub risks: Vec<Finding>,
 }
 
-/// What the remedies are planned from, besides the hosts.
+/// The inputs for planning remedies, other than the host reports.
 #[derive(Clone, Copy)]
 pub(crate) struct PlanInput<'a> {
     pub topology: &'a Topology,
     pub request: &'a Request,
-    /// If not, the topology is what `adopt` would write, and may have entries for further hosts that were read.
+    /// Whether a topology file exists. If not, `topology` is what `adopt` would write, possibly with entries for other
+    /// hosts that were read.
     pub exists: bool,
-    /// What else the members that answer have shown.
+    /// Further evidence from the members that answer.
     pub evidence: &'a Evidence,
 }
 
+/// The hosts and members under diagnosis, and the cluster that they should belong to.
 struct Outage<'a> {
     file: PlanInput<'a>,
     reports: &'a [HostReport],
     live: Option<&'a Observation>,
     cluster: Option<ClusterId>,
-    /// A site with the data of the cluster, which all other data is compared with.
+    /// The reference host: its data counts as the cluster's, and all other data is compared with it.
     anchor: Option<&'a Site>,
-    /// Whether most hosts have another cluster than the one that serves, and the file does not say which is meant.
+    /// Whether most hosts have a different cluster id than the serving cluster, and the file does not say which is
+    /// right.
     is_contested: bool,
     places: Vec<Place<'a>>,
     members: Vec<LiveMember>,
@@ -84,11 +88,13 @@ impl HostEvidence {
         Sites(self.reports.iter().map(|report| report.site.clone()).collect())
     }
 
+    /// Diagnoses every host, and plans a remedy for each incident.
     pub(crate) fn verdict(&self, file: PlanInput<'_>) -> HostVerdict {
         let evidence = self.with_unread_joins(file.topology).without_copies();
         let outage = Outage::new(&evidence, file);
         let (mut faults, waiting) = outage.faults();
         let crash_loops = outage.report_crash_loops(&mut faults);
+
         let known = faults.iter().filter(|(_, fault)| !fault.runs || fault.cause != Cause::Unknown);
         let explained = known
             .chain(&waiting)
@@ -96,15 +102,18 @@ impl HostEvidence {
             .collect();
         let has_a_cause =
             !crash_loops.is_empty() || faults.iter().any(|(_, fault)| !fault.is_vague());
+
         let stopped = self.sites().stopped_api_servers().into_iter();
         let mut risks: Vec<_> = stopped
             .map(|it| Finding { severity: Severity::Error, ..it })
             .chain(crash_loops)
             .collect();
-        // The choice of a side decides what every host needs.
+
+        // After a split, every host's remedy depends on which side the operator keeps.
         if let Some(split) = outage.split(&faults) {
             return HostVerdict { incidents: vec![split], has_a_cause, explained, risks };
         }
+
         let is_quiet =
             |place: &&Place<'_>| faults.iter().all(|(other, _)| other.site != place.site);
         risks.extend(outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>()));
@@ -113,6 +122,7 @@ impl HostEvidence {
         risks.splice(0..0, outage.foreign_members());
         risks.splice(0..0, self.sites().api_certificates());
         risks.extend(outage.rejected_clients());
+
         let mut incidents = if faults.is_empty() {
             Vec::new()
         } else {
@@ -122,13 +132,15 @@ impl HostEvidence {
         HostVerdict { incidents, has_a_cause, explained, risks }
     }
 
-    /// A copy must stop, so no remedy may count on its vote.
+    /// Marks a member dead if a copy of its data answers in its place. The copy must stop, so no remedy may count on
+    /// its vote.
     fn without_copies(mut self) -> Self {
         let Some(live) = &mut self.live else { return self };
         let (listed, had_quorum) = (live.members.clone(), live.standing().has_quorum());
         for member in live.members.iter_mut().filter(|it| it.answers_as_copy(&listed)) {
             (member.health, member.endpoint, member.connected) = (Health::Dead, None, false);
         }
+
         if had_quorum && !live.standing().has_quorum() {
             live.leader = None;
             let healthy = live.members.iter_mut().filter(|it| it.health == Health::Healthy);
@@ -137,7 +149,10 @@ impl HostEvidence {
         self
     }
 
-    /// If no member answers, only the hosts of the file are read. A member that was added elsewhere has a vote all the same.
+    /// Adds a failed report for each member that was added on a host outside the file, and has never started.
+    ///
+    /// This applies if no member answers: only the file's hosts are read then, but such a member still counts towards
+    /// the quorum.
     fn with_unread_joins(&self, topology: &Topology) -> Self {
         let histories = self.reports.iter().filter_map(|report| report.site.history());
         let newest = histories.max_by_key(|it| (it.removed.len(), it.revision, it.members.len()));
@@ -147,6 +162,7 @@ impl HostEvidence {
                 && listed.iter().any(|other| other.name.is_some())
                 && topology.members.iter().all(|it| !it.peer_urls.shares_host(&member.peer_urls))
         });
+
         let reports = unread.map(|member| {
             let host = member.peer_urls.first_host().to_owned();
             let why = Finding::error("E0510", format!("`{host}` was not read: the file lacks it"));
@@ -171,6 +187,7 @@ pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Findin
         exists: true,
         evidence: &Evidence::default(),
     };
+
     let HostVerdict { incidents, risks, .. } = evidence.verdict(file);
     let certain = risks.into_iter().filter(super::needs_action);
     let mut all: Vec<_> =
@@ -182,9 +199,11 @@ pub fn host_problems(evidence: &HostEvidence, topology: &Topology) -> Vec<Findin
 type Faults<'a> = Vec<(&'a Place<'a>, Fault)>;
 
 impl<'a> Outage<'a> {
+    /// Decides which cluster the hosts should belong to, and which host has the reference data.
     fn new(evidence: &'a HostEvidence, file: PlanInput<'a>) -> Self {
         let (live, topology) = (evidence.live.as_ref(), file.topology);
         let sites = || evidence.reports.iter().map(|report| &report.site);
+
         // After `force-new-cluster`, a copy answers in the name of the member whose data it has.
         let is_impostor = |site: &Site| {
             site.facts().is_ok_and(|facts| facts.process.is_some() && facts.is_forced())
@@ -194,6 +213,7 @@ impl<'a> Outage<'a> {
                 })
         };
         let live = live.filter(|_| !sites().any(is_impostor));
+
         let mut owners: Vec<_> = sites().filter_map(|site| site.data()?.owner).collect();
         let named = live.map(|live| live.cluster_id).or(topology.cluster.id);
         owners.sort_by_key(|owner| Some(owner.cluster) != named);
@@ -204,12 +224,13 @@ impl<'a> Outage<'a> {
         let serving = live.filter(|live| live.standing().has_quorum());
         let cluster = if serving.is_some() { named } else { most.or(named) };
         let is_contested = topology.cluster.id.is_none() && most.is_some() && most != cluster;
+
         let is_candidate = |site: &&Site| {
             site.owner().is_some_and(|it| Some(it.cluster) == cluster)
                 && serving.is_none_or(|live| !site.has_idle_data(live))
                 && !is_impostor(site)
         };
-        // Who has removed a member knows more than that member.
+        // A member that has recorded a removal has newer data than the removed member.
         let anchor = sites().filter(is_candidate).max_by_key(|site| {
             let peers =
                 sites().filter(|it| it.data().is_some() && !it.is_of_other_cluster_than(site));
@@ -217,6 +238,7 @@ impl<'a> Outage<'a> {
                 site.history().map(|it| (it.removed.len(), it.revision, it.members.len()));
             (peers.count(), history)
         });
+
         let is_stale = |live: &Observation| {
             let answers = |site: &&Site| {
                 site.member_id
@@ -231,12 +253,13 @@ impl<'a> Outage<'a> {
         Self { is_contested, ..Self::of_cluster(&evidence.reports, file, live, cluster, anchor) }
     }
 
-    /// The same hosts, if the data at this site were that of the cluster.
+    /// Returns a view of the same hosts in which the data on `anchor` counts as the cluster's.
     fn as_seen_from(&self, anchor: &'a Site) -> Self {
         let cluster = anchor.owner().map(|owner| owner.cluster);
         Self::of_cluster(self.reports, self.file, None, cluster, Some(anchor))
     }
 
+    /// Pairs each host with its member, and builds the member list of the given cluster.
     fn of_cluster(
         reports: &'a [HostReport],
         file: PlanInput<'a>,
@@ -248,6 +271,7 @@ impl<'a> Outage<'a> {
             reports.iter().map(|report| Place::new(report, file.topology, live, anchor)).collect();
         Place::merge_doubles(&mut places);
         places.sort_by_key(|place| (place.name.len(), place.name.clone()));
+
         // A member may have ended since the cluster was observed, and then refuses the connections of its peers.
         let as_it_is = |place: &Place<'_>| {
             let member = place.member.clone()?;
@@ -259,6 +283,7 @@ impl<'a> Outage<'a> {
             Some(if has_ended { LiveMember { health: Health::Dead, ..member } } else { member })
         };
         let mut members: Vec<_> = places.iter().filter_map(as_it_is).collect();
+
         let stored = anchor
             .and_then(Site::history)
             .iter()
@@ -270,6 +295,7 @@ impl<'a> Outage<'a> {
             members.extend((!members.iter().any(is_known)).then_some(listed.clone()));
         }
         members.sort_by_key(|member| member.id);
+
         Self { file, reports, live, cluster, anchor, is_contested: false, places, members }
     }
 
@@ -277,11 +303,12 @@ impl<'a> Outage<'a> {
         self.live.is_some_and(|live| live.standing().has_quorum())
     }
 
-    /// The faults, and apart from them those of members that only suffer from the others.
+    /// Returns two lists: the members' own faults, and the faults of members that only wait for the others.
     fn faults(&'a self) -> (Faults<'a>, Faults<'a>) {
         let mut faults: Vec<_> =
             self.places.iter().filter_map(|place| Some((place, self.fault(place)?))).collect();
         let mut waiting = Vec::new();
+
         // Without a quorum every member that runs complains of the others, and so do both ends of a broken link.
         let is_apart = faults.iter().any(|(_, it)| it.runs && it.cause == Cause::Certificates);
         // A start that waits for a quorum also times out.
@@ -292,7 +319,7 @@ impl<'a> Outage<'a> {
         (faults, waiting)
     }
 
-    /// `None`: the member serves, or the cluster's own findings say all that is known.
+    /// Diagnoses one host. Returns `None` if it shows no fault, or if the cluster's own findings say all that is known.
     fn fault(&self, place: &Place<'a>) -> Option<Fault> {
         let health = place.member.as_ref().map(|member| member.health);
         if place.serves() || health == Some(Health::Corrupt) {
@@ -301,6 +328,7 @@ impl<'a> Outage<'a> {
         if let Some(difference) = self.difference(place) {
             return Some(difference);
         }
+
         let Some((_, last)) = place.seen else {
             let is_silent = |it: &LiveMember| it.endpoint.is_none() && !it.is_heard_of();
             let evidence = vec![place.site.facts().err()?.message.clone()];
@@ -313,6 +341,7 @@ impl<'a> Outage<'a> {
         if place.is_unstarted() && last.state != RunState::Failed {
             return None;
         }
+
         let mut fault = self.on_host(place)?.fault();
         let was_forced_out = || {
             let is_forced = |other: &Place<'_>| other.seen.is_some_and(|(it, _)| it.is_forced());
@@ -320,7 +349,7 @@ impl<'a> Outage<'a> {
         };
         let is_copied = place.member.iter().any(|member| member.is_impersonated(&self.members));
         match fault.cause {
-            // It panics if the leader takes the copy's log for its own. A new leader has forgotten that.
+            // The member panics if the leader mistakes the copy's log for the member's. A new leader no longer does.
             Cause::Stopped | Cause::Unknown | Cause::MissingData | Cause::DamagedData
                 if is_copied
                     && !fault.runs
@@ -332,7 +361,7 @@ impl<'a> Outage<'a> {
             }
             // Its log repeats what a member that has left the cluster told it.
             Cause::Removed if was_forced_out() => fault.cause = Cause::Stopped,
-            // The name of a host that is gone may have gone with it.
+            // The DNS name of a lost host may have been deleted with the host.
             Cause::Names
                 if self.places.iter().any(|it| it.member.is_some() && it.seen.is_none()) =>
             {
@@ -345,14 +374,17 @@ impl<'a> Outage<'a> {
             Cause::Unknown => fault.evidence.extend(self.words_of_peers(place)),
             _ => {}
         }
+
         self.rejected_by_peers(place).filter(|_| fault.is_vague()).or(Some(fault))
     }
 
+    /// Collects what is known about a host's member. Returns `None` if the host was not read, or has no member.
     fn on_host<'s>(&'s self, place: &Place<'a>) -> Option<MemberOnHost<'s>> {
         let ((facts, last_start), topology) = (place.seen?, self.file.topology);
         let (entry, member) = (place.entry(topology), place.member.clone()?);
         let at = entry.map_or_else(|| topology.place_of(&member), MemberSpec::place);
         let listed = self.members.iter().map(|it| (it.to_string().into(), it.peer_urls.clone()));
+
         let mut job = Job {
             live: Some(member),
             entry: entry.cloned(),
@@ -362,6 +394,7 @@ impl<'a> Outage<'a> {
         };
         // The host is judged by its own settings, and not by those that a plan would write.
         job.entry.iter_mut().for_each(|entry| entry.host.env.clear());
+
         // With a quorum, a member that does not serve proves nothing about the others.
         let is_witness = |other: &&Place<'_>| {
             other.site != place.site && other.runs() && (other.serves() || !self.has_quorum())

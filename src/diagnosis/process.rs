@@ -1,4 +1,4 @@
-//! What a process holds: open files, memory and watchers.
+//! Checks the resources that an etcd process holds: open files, memory and watchers.
 
 use std::fmt::Display;
 
@@ -9,22 +9,24 @@ use crate::base::help::Hint;
 use crate::evidence::examination::{Contact, Examination, ExaminedMember};
 use crate::evidence::speed::Process;
 
-/// etcd keeps this many files for itself, and serves no client beyond the rest (`reservedInternalFDNum` in `embed`).
+/// The number of file descriptors that etcd reserves for itself. Clients get only the rest (`reservedInternalFDNum` in
+/// `embed`).
 const RESERVED_FILES: u64 = 150;
 
-/// A process may take this much memory besides twice its database, which it maps and indexes.
+/// The memory that counts as normal on top of twice the database size. etcd maps and indexes its database.
 const SPARE_MEMORY: u64 = 256 << 20;
 
 /// The raft log in memory keeps at least this many entries (`DefaultSnapshotCatchUpEntries`).
 const KEPT_ENTRIES: u64 = 5000;
 
-/// Roughly what a watcher takes, and what a connection or a stream takes.
+/// The approximate memory use of one watcher.
 const WATCHER_BYTES: u64 = 1 << 10;
+/// The approximate memory use of one connection or stream.
 const STREAM_BYTES: u64 = 32 << 10;
 
 const MANY_WATCHERS: u64 = 10_000;
 
-/// Bytes in a second.
+/// The traffic to clients at which a member is reported, in bytes per second.
 const MUCH_TRAFFIC: u64 = 10 << 20;
 
 pub(super) fn clients_hint() -> Hint {
@@ -46,7 +48,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
         .collect()
 }
 
-/// For members or URLs that accept a connection, and answer nothing on it.
+/// Reports the given members or URLs as accepting connections without answering. Returns `None` if there are none.
 pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
     places.first()?;
     let finding = Finding::problem("W0719", format!("new connections to {} get no answer", listed(places)))
@@ -55,6 +57,7 @@ pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
     Some(finding.help(clients_hint()).help(FILES_HELP))
 }
 
+/// Whether the open files have reached 80 % of the number available to clients.
 pub(super) const fn lacks_files(open: u64, limit: u64) -> bool {
     let usable = limit.saturating_sub(RESERVED_FILES);
     open >= usable - usable / 5
@@ -75,6 +78,7 @@ fn open_files(seen: &Examination) -> Option<Finding> {
             format!("{member} has {open} of {limit} files open, and serves no new client beyond {usable} connections")
         })
     })?;
+
     let finding =
         Finding::problem("W0719", format!("etcd is running out of open files on {names}"))
             .details(evidence)
@@ -82,7 +86,8 @@ fn open_files(seen: &Examination) -> Option<Finding> {
     Some(finding.help(clients_hint()).help(FILES_HELP))
 }
 
-/// Only a note: the metrics do not say how much memory the host has.
+/// Warns about memory use far above the database size. This is not an error, because the metrics do not show how much
+/// memory the host has.
 fn memory(seen: &Examination) -> Option<Finding> {
     let Affected { members, names, evidence } =
         Affected::find(seen.processes(), |member, process| {
@@ -90,6 +95,7 @@ fn memory(seen: &Examination) -> Option<Finding> {
             (used.saturating_sub(SPARE_MEMORY) / 2 > file)
                 .then(|| format!("{member}: {} for a database of {}", Size(used), Size(file)))
         })?;
+
     let processes = members.iter().filter_map(|member| member.process.as_ref());
     let largest = processes.max_by_key(|process| process.resident_bytes)?;
     let cause = use_of_memory(largest).map(|cause| format!(", probably for {cause}"));
@@ -103,7 +109,7 @@ fn memory(seen: &Examination) -> Option<Finding> {
     )))
 }
 
-/// The largest of some rough estimates, if it is large enough to matter.
+/// Names the likely largest use of a process's memory, if its rough estimate is at least a tenth of the total.
 fn use_of_memory(process: &Process) -> Option<String> {
     let value = process.mean_value_bytes();
     let (files, sent) = (process.open_files.unwrap_or_default(), process.per_second.sent_bytes);
@@ -120,6 +126,7 @@ fn use_of_memory(process: &Process) -> Option<String> {
         (files.saturating_mul(STREAM_BYTES), format!("{files} connections")),
         (sent, format!("answers of {} a second", Size(sent))),
     ];
+
     let (bytes, cause) = estimates.into_iter().max()?;
     (bytes >= process.resident_bytes? / 10).then_some(cause)
 }
@@ -132,6 +139,7 @@ fn watchers(seen: &Examination) -> Option<Finding> {
                 format!("{member}: {watchers} watchers; streams that carry them: {watch_streams}")
             })
         })?;
+
     let count = sum(&members, |process| process.watchers);
     let finding = Finding::warning("W0716", format!("clients hold {count} watchers on {names}"))
         .details(evidence)
@@ -144,6 +152,7 @@ fn traffic(seen: &Examination) -> Option<Finding> {
         Affected::find(seen.processes(), |member, process| {
             cpu::work(member).filter(|_| process.per_second.sent_bytes >= MUCH_TRAFFIC)
         })?;
+
     let bytes = Size(sum(&members, |process| process.per_second.sent_bytes));
     let message = format!("clients read {bytes} a second from {names}");
     Some(Finding::warning("W0714", message).details(evidence).help(clients_hint()))

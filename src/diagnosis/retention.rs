@@ -1,4 +1,4 @@
-//! Whether the members' retention lets auto-compaction do its work.
+//! Checks whether auto-compaction takes effect with the members' retention settings.
 
 use super::{Affected, finding, harmful_settings};
 use crate::base::finding::Finding;
@@ -7,7 +7,7 @@ use crate::base::text::Text;
 use crate::config::{Retention, SettingEffect};
 use crate::evidence::examination::{Examination, Tuning};
 
-/// In the mode `revision`, etcd compacts this often.
+/// The interval between auto-compactions in `revision` mode.
 const REVISION_PERIOD_SECONDS: u64 = 5 * 60;
 
 pub(super) const COMPACT_HELP: &str = "unless kube-apiserver compacts, write `ETCD_AUTO_COMPACTION_MODE: periodic` and \
@@ -22,7 +22,7 @@ pub(super) fn is_same_everywhere(seen: &Examination) -> bool {
     seen.pairs().all(|(one, other)| retention(&one.settings) == retention(&other.settings))
 }
 
-/// A retention so long that it never takes effect. `is_urgent`: nothing else compacts either.
+/// Reports a retention so long that it never takes effect. `is_urgent` says that nothing else compacts either.
 pub(super) fn endless(seen: &Examination, is_urgent: bool) -> Option<Finding> {
     let problems =
         seen.members.iter().map(|member| (member, harmful_settings::problems(seen, member)));
@@ -31,6 +31,7 @@ pub(super) fn endless(seen: &Examination, is_urgent: bool) -> Option<Finding> {
             problems.iter().find(|found| found.effect == SettingEffect::EndlessRetention)?;
         Some(format!("{member}: {}", endless.mistake.problem))
     })?;
+
     let message = format!("the retention on {names} is too long for its compaction mode");
     Some(
         finding(is_urgent, "W0720", message)
@@ -44,12 +45,14 @@ pub(super) fn is_overdue(seen: &Examination) -> bool {
     let Some((leader, database)) = seen.databases().find(|(member, _)| member.leader) else {
         return false;
     };
+
     let kept = database.revision.saturating_sub(database.compacted_revision.unwrap_or_default());
     let period = match retention(&leader.settings) {
         Some(Retention::Seconds(seconds)) => seconds,
         Some(Retention::Revisions(count)) if kept / 2 > count => REVISION_PERIOD_SECONDS,
         _ => return false,
     };
+
     // etcd skips a compaction if nothing was written, so a long time since the last one proves nothing.
     database.compacted_revision.is_none()
         && database.seconds_without_compaction > Some(period.saturating_mul(3))

@@ -1,4 +1,4 @@
-//! Whether a member's disk is slow.
+//! Checks whether a member's disk is slow.
 //!
 //! etcd's FAQ gives limits for the 99th percentile. But the times include waits for a CPU, and in a short window that
 //! percentile is a single sample, so a busy machine misses the limit now and then even with its data in memory. A miss
@@ -17,19 +17,20 @@ use crate::evidence::speed::{Latency, Speed};
 /// A sync that takes this many times its limit is a stall.
 const STALL: u32 = 5;
 
-/// A single sync of this length can cost the leadership. etcd's mixin calls it critical.
+/// The sync time at which a single sync can cost the leadership. etcd's mixin calls it critical.
 const CRITICAL: Duration = Duration::from_secs(1);
 
-/// Fewer slow samples than this may be chance.
+/// The minimum number of slow samples that count as recurring. Fewer may be chance.
 const RECURRING: u64 = 5;
 
-/// How many samples show that the usual sync is slow, if it takes this many times its limit.
+/// Thresholds for a slow typical sync, as pairs of a sample count and a multiple of the limit. Slower syncs need fewer
+/// samples.
 const ENOUGH_SAMPLES: [(u64, u32); 3] = [(10, 1), (5, 2), (3, STALL)];
 
-/// With values of this many bytes on average, a commit takes long on any disk.
+/// The mean value size, in bytes, from which a commit is slow on any disk.
 const LARGE_VALUE: u64 = 100 << 10;
 
-/// What etcd waits for its disk for.
+/// A disk operation whose latency etcd measures.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DiskOperation {
     WalFsync,
@@ -54,7 +55,7 @@ impl DiskOperation {
         }
     }
 
-    /// For the 99th percentile, from etcd's FAQ.
+    /// Returns the limit for the 99th percentile, from etcd's FAQ.
     pub(crate) const fn limit(self) -> Duration {
         Duration::from_millis(match self {
             Self::WalFsync => 10,
@@ -69,7 +70,7 @@ impl DiskOperation {
         }
     }
 
-    /// How the findings rate this operation on a member. `None`: they do not mention it.
+    /// Returns how severe this operation's latency is on a member, or `None` if it is fine.
     pub(crate) fn severity(self, seen: &Examination, member: &ExaminedMember) -> Option<Severity> {
         match self.verdict(seen, member) {
             Verdict::Fine => None,
@@ -78,21 +79,25 @@ impl DiskOperation {
         }
     }
 
-    /// Members with nearly the same figures get the same verdict, even if a limit runs between them.
+    /// Rates this operation on a member. Members with nearly the same figures get the same verdict, even if a limit
+    /// lies between them.
     fn verdict(self, seen: &Examination, member: &ExaminedMember) -> Verdict {
         let Some(own) = &member.speed else { return Verdict::Fine };
-        // The pauses of a process fall into some of its syncs, but not into most.
+
+        // CPU stalls delay some syncs, but not most of them.
         let is_of_disk = |member, speed| {
             !cpu::is_stalled(seen, member) || self.is_usually_slow(&self.of(speed).in_window)
         };
         if !is_of_disk(member, own) {
             return Verdict::Fine;
         }
+
         let alike = seen.speeds().filter(|&(other, speed)| {
             is_of_disk(other, speed) && self.is_about_as_slow(self.of(own), self.of(speed))
         });
         let verdict =
             alike.map(|(_, speed)| self.verdict_on(self.of(speed))).fold(Verdict::Fine, Ord::max);
+
         if large_values(member).is_some()
             && Self::WalFsync.verdict_on(&own.wal_fsync) == Verdict::Fine
         {
@@ -101,6 +106,7 @@ impl DiskOperation {
         verdict
     }
 
+    /// Whether `one` is nearly as slow as `other`, or slower, both in the window and since the start.
     fn is_about_as_slow(self, one: &Latency, other: &Latency) -> bool {
         let slower = |times: &Histogram| times.count_from(self.limit() / 2);
         [(&one.in_window, &other.in_window), (&one.since_start, &other.since_start)]
@@ -111,6 +117,7 @@ impl DiskOperation {
             })
     }
 
+    /// Rates latencies against this operation's limit, without regard to CPU stalls or other members.
     fn verdict_on(self, Latency { since_start, in_window }: &Latency) -> Verdict {
         let is_slow = |times, critical| {
             self.is_usually_slow(times)
@@ -119,6 +126,7 @@ impl DiskOperation {
         };
         let misses = |times| is_frequent(times, self.limit(), RECURRING);
         let is_over = in_window.count() >= 3 && in_window.mean() <= Some(self.limit());
+
         match (is_slow(in_window, 1), is_slow(since_start, 2)) {
             (false, true) if is_over => Verdict::WasSlow,
             (true, _) | (_, true) => Verdict::IsSlow,
@@ -141,7 +149,7 @@ fn large_values(member: &ExaminedMember) -> Option<u64> {
     Some(member.process.as_ref()?.mean_value_bytes()).filter(|bytes| *bytes >= LARGE_VALUE)
 }
 
-/// Whether more than 1 % of the times, and at least this many, have reached a limit.
+/// Whether more than 1 % of the samples, and at least `least` of them, reach `limit`.
 fn is_frequent(times: &Histogram, limit: Duration, least: u64) -> bool {
     let slow = times.count_from(limit);
     slow >= least && slow > times.count() / 100
@@ -158,8 +166,10 @@ pub(super) fn is_slow(seen: &Examination, member: &ExaminedMember) -> bool {
     verdict(seen, member) == Verdict::IsSlow || sync_hangs(seen, member)
 }
 
-/// A sync that never ends leaves no sample. It stops the member's raft loop, so the member serves no read, and does
-/// not even miss its leader, as one that is cut off would.
+/// Whether a member seems stuck in a WAL fsync.
+///
+/// A sync that never ends leaves no sample. It blocks the raft loop, so the member serves no reads and, unlike a
+/// partitioned member, does not report a lost leader.
 fn sync_hangs(seen: &Examination, member: &ExaminedMember) -> bool {
     let Some(speed) = &member.speed else { return false };
     let serves = match &member.reads {
@@ -173,7 +183,7 @@ fn sync_hangs(seen: &Examination, member: &ExaminedMember) -> bool {
         && seen.speeds().any(|(_, other)| other.wal_fsync.in_window.count() >= RECURRING)
 }
 
-/// One finding for all members with the same verdict.
+/// Reports hung and slow disks. Members with the same verdict share one finding.
 pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     let verdicts = [Verdict::IsSlow, Verdict::WasSlow, Verdict::MissesLimit];
     let measured = verdicts.into_iter().filter_map(|verdict| with_verdict(seen, verdict));
@@ -194,6 +204,7 @@ fn hanging(seen: &Examination) -> Option<Finding> {
         };
         Some(format!("{member} answers simple requests, but {sign}"))
     })?;
+
     let finding = Finding::problem("W0710", format!("the disk of {names} is probably hung"));
     Some(with_help(finding.details(evidence), members))
 }
@@ -206,6 +217,7 @@ fn with_help<'m>(
     finding.help(format!("on {hosts}, see what keeps the disk busy: `iostat -x 1`"))
 }
 
+/// Builds the finding for all members whose disk has this verdict.
 fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
     let members: Vec<_> =
         seen.speeds().filter(|(member, _)| self::verdict(seen, member) == verdict).collect();
@@ -221,6 +233,7 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
         Verdict::WasSlow => format!("{subject} {was} slow earlier, but not now"),
         Verdict::IsSlow => format!("{subject} {is} slow"),
     };
+
     let mut finding = finding(verdict == Verdict::IsSlow, "W0710", message);
     for operation in DiskOperation::ALL {
         let affected =
@@ -233,14 +246,17 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
             finding = finding.details(evidence).detail(limit);
         }
     }
+
     if let Some(bytes) = members.iter().find_map(|(member, _)| large_values(member)) {
         finding = finding
             .detail(format!("the values average {}, which takes time on any disk", Size(bytes)));
     }
+
     let mut finding = with_help(finding, members.iter().map(|(member, _)| *member));
     if verdict != Verdict::IsSlow {
         return Some(finding);
     }
+
     if let Some((leader, _)) = members.iter().find(|(member, _)| member.leader) {
         finding = finding.detail(format!("{leader} is the leader, so its disk delays all writes"));
     }
@@ -253,7 +269,8 @@ fn with_verdict(seen: &Examination, verdict: Verdict) -> Option<Finding> {
     )
 }
 
-/// The figures of the window if it is slow, or slower than usual, and otherwise those since the start.
+/// Describes an operation's latency: in the window if it was slow or slower than usual, and otherwise since the
+/// member's start.
 fn evidence(operation: DiskOperation, member: &ExaminedMember, speed: &Speed) -> String {
     let (name, Latency { since_start, in_window }) = (operation.name(), operation.of(speed));
     if in_window.mean() > since_start.mean().min(Some(operation.limit())) {

@@ -1,4 +1,4 @@
-//! Whether the link between two members is slow.
+//! Checks for slow network links between members.
 //!
 //! | evidence | strength | weakness |
 //! |---|---|---|
@@ -17,21 +17,22 @@ use crate::evidence::examination::{Examination, ExaminedMember};
 use crate::evidence::histogram::Histogram;
 use crate::evidence::speed::{Latency, Reads, Speed};
 
-/// etcd records two probes at a time: one on a connection that stays open, and one on a new connection.
+/// The number of probes that etcd records at a time: one on a connection that stays open, and one on a new connection.
 const PAIR: u64 = 2;
 
-/// A link within its limit is still noted if it takes a quarter of it, and this many times as long as the quickest.
+/// How many times slower than the fastest link a link must be to get a warning within its limit. It must also exceed a
+/// quarter of that limit.
 const NOTABLE: u32 = 10;
 
 pub(crate) struct Link<'e> {
     pub ends: [&'e ExaminedMember; 2],
-    /// The round trip by linearizable reads, if one end leads and nothing else delays them.
+    /// The round trip measured with linearizable reads, if one end is the leader and nothing else delays the reads.
     by_reads: Option<Duration>,
-    /// A process that stalls answers late on any link.
+    /// Whether the process at either end stalls, which makes it answer late on any link.
     has_stalled_end: bool,
 }
 
-/// One finding for all slow links, or else for those that are worth a note.
+/// Returns one finding for all slow links, or else for links that are slow at times or far slower than the others.
 pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     let links = links(seen);
     let quickest = links.iter().filter_map(Link::round_trip).min().unwrap_or_default();
@@ -40,6 +41,7 @@ pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
     let those = |is_meant: &dyn Fn(&Link<'_>) -> bool| -> Vec<_> {
         links.iter().filter(|link| is_meant(link)).collect()
     };
+
     let is_urgent = links.iter().any(Link::is_slow);
     let verdicts = [
         ("slow", those(&|link| link.is_slow())),
@@ -62,6 +64,7 @@ pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
             format!("network links between {} are {how}", listed(ends))
         }
     };
+
     let source = match one.settings.heartbeat_milliseconds.or(other.settings.heartbeat_milliseconds)
     {
         Some(_) => "the heartbeat interval",
@@ -72,6 +75,7 @@ pub(super) fn slow_links(seen: &Examination) -> Option<Finding> {
         .details(named.iter().filter_map(|link| link.evidence()))
         .detail(format!("limit: {}, {source} (etcd's tuning guide)", latency(first.limit())))
         .help(format!("on `{from}`, measure the link: `ping {to}`"));
+
     if !is_urgent {
         return Some(finding.detail("`--window 35s` shows every link as it is now"));
     }
@@ -102,7 +106,7 @@ pub(super) fn is_slow_to_leader(seen: &Examination, member: &ExaminedMember) -> 
     links(seen).iter().any(|link| is_its_way(link) && link.is_slow())
 }
 
-/// How much of a member's linearizable read is spent on the way to the leader, and from there to a quorum.
+/// Estimates the network latency in a member's linearizable read: to the leader, and from there to a quorum.
 pub(super) fn distance(seen: &Examination, member: &ExaminedMember) -> Duration {
     // Even the quickest read may have waited for something else, so it counts only as far as two links can explain it.
     let longest = links(seen).iter().map(Link::longest_healthy_trip).max().unwrap_or_default();
@@ -110,7 +114,8 @@ pub(super) fn distance(seen: &Examination, member: &ExaminedMember) -> Duration 
     quickest.unwrap_or_default().min(longest * 2)
 }
 
-/// A follower's read waits for the same quorum as the leader's, and for one round trip more.
+/// Estimates the round trip between the leader and a follower from their read times. A follower's read waits for the
+/// same quorum as the leader's, plus one round trip.
 fn by_reads(
     seen: &Examination,
     leader: &ExaminedMember,
@@ -124,6 +129,7 @@ fn by_reads(
             && !slow_disk::is_slow(seen, member);
         member.reads.as_ref().filter(|reads| is_calm && reads.answered() > 1)?.least_wait()
     };
+
     let of_leader = wait(leader).filter(|_| leader.leader)?;
     let extra = wait(follower)?.saturating_sub(of_leader);
     // etcd batches reads, so under load even the fastest read includes a wait for the previous batch.
@@ -132,7 +138,7 @@ fn by_reads(
 }
 
 impl Link<'_> {
-    /// etcd's tuning guide wants a heartbeat interval of about one round trip.
+    /// Returns the longest acceptable round trip: the heartbeat interval, as etcd's tuning guide recommends.
     pub(crate) fn limit(&self) -> Duration {
         let known = self.ends.iter().filter_map(|end| end.settings.heartbeat_milliseconds).max();
         Duration::from_millis(known.unwrap_or(DEFAULT_HEARTBEAT_MILLISECONDS))
@@ -151,7 +157,7 @@ impl Link<'_> {
         }
     }
 
-    /// How the findings rate this link against its limit.
+    /// Returns an error severity if the link is slow now, a warning if it was slow at times, and otherwise `None`.
     pub(crate) fn severity(&self) -> Option<Severity> {
         if self.is_slow() {
             Some(Severity::Error)
@@ -171,12 +177,13 @@ impl Link<'_> {
         if self.ends.iter().any(|end| end.peer_tls) { 4 } else { 2 }
     }
 
-    /// etcd's average of the probes starts at zero, so the first pair is far too short.
+    /// Estimates the round trip from the probes since the member's start. Skips the first pair, which is far too short
+    /// because etcd's average starts at zero.
     fn since_start(&self, times: &Latency) -> Option<Duration> {
         self.without_handshakes(&times.since_start, PAIR)
     }
 
-    /// One round trip, from all probes but the shortest `skipped` ones. It errs on the short side.
+    /// Estimates one round trip from all probes but the shortest `skipped` ones. The estimate errs on the short side.
     fn without_handshakes(&self, times: &Histogram, skipped: u64) -> Option<Duration> {
         let count = times.count().checked_sub(skipped).filter(|count| *count >= PAIR)?;
         let (quarter, trips) = ((count - 1) / 4, self.trips_to_connect());
@@ -184,12 +191,13 @@ impl Link<'_> {
         let (open, new) =
             (times.nth(skipped.max(quarter))?, times.nth(times.count() - 1 - quarter)?);
         let by_mean = times.mean()? / (1 + trips) * 2;
-        // A busy minute inflates the mean and the handshakes. So the mean only refines a bucket, and they get a spare trip.
+        // A busy minute inflates the mean and the handshakes. So use the mean only within the bucket, and allow the
+        // handshakes one extra round trip.
         let of_open = if open.contains(&by_mean) { by_mean } else { *open.start() };
         Some(of_open.max(*new.start() / (trips + 1)))
     }
 
-    /// What a round trip may take: the limit, or less if the probes show that the ends are near each other.
+    /// Returns the longest plausible healthy round trip: the limit, or less if the probes show that the ends are close.
     fn longest_healthy_trip(&self) -> Duration {
         let bounds = self.probes().filter_map(|Latency { since_start: times, .. }| {
             // A bucket is a factor of two wide, and the first probes show only an eighth. A failed one shows zero.
@@ -218,6 +226,7 @@ impl Link<'_> {
         } else {
             "by etcd's probes: at least"
         };
+
         let longest = self.probes().filter_map(|times| times.since_start.longest()).max();
         let longest = longest.filter(|_| !self.is_slow() && self.was_slow());
         let longest =

@@ -12,20 +12,21 @@ use crate::plan::unfinished::{RestoreStage, UnfinishedWork};
 /// Unfinished work, and what this machine remembers of its run.
 #[derive(Debug)]
 pub struct UnfinishedApply {
-    /// What everyone can see.
+    /// The unfinished work as seen from any machine, without a journal.
     pub work: UnfinishedWork,
-    /// Absent if it ran on another machine.
+    /// The run according to the local journal, or `None` if it ran on another machine.
     pub local_run: Option<LocalRun>,
 }
 
-/// What a journal adds. It has no plan and no command, so it cannot change the advice for a run that has ended.
+/// The local journal's record of a run. It has no plan and no command, so it cannot change the advice for a run that
+/// has ended.
 #[derive(Clone, Debug)]
 pub struct LocalRun {
-    /// Whether its process is alive.
+    /// Whether the run's process is still alive.
     pub is_running: bool,
-    /// Who ran it last.
+    /// Who last ran the apply.
     pub by: String,
-    /// How it ended, and where.
+    /// Lines that say how and where the run ended.
     pub summary: Vec<Text>,
 }
 
@@ -44,6 +45,7 @@ impl UnfinishedApply {
             if !self.decides_for(&incident.members) {
                 continue;
             }
+
             // A full disk still needs its repair.
             let needs_repair = !is_side_effect(incident.cause);
             let is_repair = |help: &Text| !matches!(help.hint().step, Step::Run(_) | Step::Edit);
@@ -51,7 +53,7 @@ impl UnfinishedApply {
             incident.finding.details.clone_from(&incident.evidence);
             incident.remedy = if needs_repair { Remedy::Repair } else { Remedy::Choose };
 
-            // That data only looks lost or foreign.
+            // Data that a restore has renamed only looks lost or foreign.
             let is_about_data = matches!(incident.cause, Cause::MissingData | Cause::OtherCluster);
             if is_about_data
                 && incident.members.iter().all(|name| self.work.has_renamed_data_of(name))
@@ -75,6 +77,7 @@ impl UnfinishedApply {
         if self.is_running() {
             return true;
         }
+
         let moving = self.work.moving_member().and_then(|member| member.name.as_ref());
         let is_moving = !members.is_empty() && members.iter().all(|name| Some(name) == moving);
         let has_replaced_data = matches!(
@@ -84,11 +87,13 @@ impl UnfinishedApply {
         (is_moving || has_replaced_data) && self.work.unrelated_trouble().is_none()
     }
 
-    /// Reports the apply first, unless something else is more urgent.
+    /// Adds the finding about the unfinished apply to `findings`: first, or last if an unrelated problem must be fixed
+    /// before it.
     pub fn report_in(&self, findings: &mut Vec<Finding>, severity: Severity) {
         if !self.exists() {
             return;
         }
+
         findings.retain(|finding| finding.code != code::UNFINISHED_APPLY);
         let mut finding = Finding { severity, ..self.description() };
 
@@ -118,6 +123,7 @@ impl UnfinishedApply {
         {
             return;
         }
+
         for symptom in
             findings.iter_mut().filter(|it| code::SYMPTOMS_OF_AN_APPLY.contains(&&*it.code))
         {
@@ -165,7 +171,7 @@ impl UnfinishedApply {
     }
 }
 
-/// Whether a half-done move or restore looks like this on a host.
+/// Whether a half-done move or restore can produce this cause on a host.
 const fn is_side_effect(cause: Cause) -> bool {
     matches!(
         cause,
@@ -185,7 +191,7 @@ const fn is_side_effect(cause: Cause) -> bool {
     )
 }
 
-/// Marks each hint as planned whose command the planner has accepted for one of the `others`.
+/// Marks a hint as planned if the planner has already accepted its command for one of the `others`.
 fn mark_planned(finding: &mut Finding, others: &[Finding]) {
     for help in &mut finding.help {
         let hint = help.hint();

@@ -1,4 +1,4 @@
-//! What fills the database: history, one prefix, leases, or free pages.
+//! Finds what fills the database: history, one prefix, leases, or free pages.
 
 use super::retention::{self, COMPACT_HELP};
 use super::{finding, listed};
@@ -8,23 +8,23 @@ use crate::base::help::{Flag, Hint, Verb};
 use crate::evidence::examination::{DatabaseState, Examination};
 use crate::evidence::keyspace::{Keyspace, NamedUsage};
 
-/// Less space than this is not worth a word.
+/// The smallest amount of space worth reporting, in bytes.
 const NOTABLE: u64 = 8 << 20;
 
-/// This many old revisions are worth a word, however small they are.
+/// The number of old revisions that is worth reporting, however small they are.
 const MANY_REVISIONS: u64 = 10_000;
 
-/// An application's cluster has fewer keys than this that are not its own, such as those of etcdplan.
+/// A prefix counts as holding all keys if fewer than this many are outside it, such as etcdplan's own.
 const STRAY_KEYS: u64 = 5;
 
-/// Whatever compacts regularly has done so within this many seconds.
+/// The longest time between two compactions that still counts as regular, in seconds.
 const COMPACTION_PERIOD: u64 = 24 * 60 * 60;
 
 /// etcd revokes at most this many leases in a second (`leaseRevokeRate` in `lessor.go`).
 const REVOKE_RATE: u64 = 1000;
 const MANY_LEASES: u64 = 50 * REVOKE_RATE;
 
-/// etcd's mixin alerts if less than half of a file is in use, and that is more than this.
+/// The size in use above which etcd's mixin alerts on a database file that is more than half free.
 const LARGE_DATABASE: u64 = 100 << 20;
 
 fn free_space_hint() -> Hint {
@@ -39,6 +39,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
             uncompacted.iter().filter_map(|history| Some(history.details.first()?.as_str())),
         )
     });
+
     let all = [
         [long_history(seen), endless.or(uncompacted)]
             .into_iter()
@@ -51,7 +52,7 @@ pub(super) fn findings(seen: &Examination) -> Vec<Finding> {
     all.into_iter().flatten().collect()
 }
 
-/// The history, by the snapshot if there is one. Otherwise by the metrics, which give only a lower bound.
+/// The extent of the revision history, from a snapshot or else from the metrics, which give only a lower bound.
 struct History {
     revision: u64,
     compacted: Option<u64>,
@@ -92,11 +93,13 @@ impl History {
     }
 }
 
+/// Reports a large history that was never compacted, or not for more than a day.
 fn uncompacted(seen: &Examination) -> Option<Finding> {
     let newest =
         seen.databases().map(|(_, database)| database).max_by_key(|database| database.revision);
     let history =
         seen.keyspace.as_ref().map(History::of_snapshot).or(newest.map(History::of_metrics))?;
+
     let idle =
         seen.databases().filter_map(|(_, database)| database.seconds_without_compaction).max();
     let last = match (history.compacted, idle.filter(|idle| *idle > COMPACTION_PERIOD)) {
@@ -112,6 +115,7 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
     if !history.is_large {
         return None;
     }
+
     if let Some(retention) = seen.auto_compaction().filter(|_| !retention::is_overdue(seen)) {
         let message = "auto-compaction is configured, and has not compacted this history yet";
         let setting = format!(
@@ -121,6 +125,7 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
         let finding = Finding::warning("W0720", message).details([history.evidence, last, setting]);
         return Some(finding.help(free_space_hint()));
     }
+
     let unused = seen.auto_compaction().map(|retention| {
         format!(
             "the retention `{}` has had no effect, so the leader may run without it",
@@ -138,6 +143,7 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
                 .to_owned(),
         ),
     };
+
     let finding = Finding::problem("W0720", "nothing compacts the history, so the database grows until it is full")
         .details([history.evidence, last])
         .details(unused.or(unseen))
@@ -150,12 +156,14 @@ fn uncompacted(seen: &Examination) -> Option<Finding> {
     Some(finding.help(free_space_hint()))
 }
 
+/// Reports a history that takes more space than the current values.
 fn long_history(seen: &Examination) -> Option<Finding> {
     let keys = seen.keyspace.as_ref()?;
     let (bytes, limit) = (keys.total.history_bytes, QuotaShare::of(seen));
     if bytes <= keys.total.live_bytes.max(NOTABLE) {
         return None;
     }
+
     let finding =
         finding(limit.is_reached(bytes), "W0720", format!("the history takes {}", Size(bytes)))
             .detail(History::of_snapshot(keys).evidence)
@@ -164,6 +172,7 @@ fn long_history(seen: &Examination) -> Option<Finding> {
     Some(finding.help(free_space_hint()))
 }
 
+/// Describes the prefix that holds more than half of the history, if any.
 fn most_history(keys: &Keyspace) -> Option<String> {
     let NamedUsage { name, usage } =
         dominant(keys, |prefix| prefix.usage.history_bytes > keys.total.history_bytes / 2)?;
@@ -175,7 +184,8 @@ fn large_prefix(seen: &Examination) -> Option<Finding> {
     let all = keys.total.live_bytes;
     let NamedUsage { name, usage } =
         dominant(keys, |prefix| prefix.usage.live_bytes > (all / 2).max(NOTABLE))?;
-    // One that holds everything, in several parts, is only the root of its application.
+
+    // A prefix that holds all keys and has sub-prefixes is only the application's root.
     let has_parts = keys
         .prefixes
         .iter()
@@ -183,6 +193,7 @@ fn large_prefix(seen: &Examination) -> Option<Finding> {
     if has_parts && keys.total.keys.saturating_sub(usage.keys) < STRAY_KEYS {
         return None;
     }
+
     let (name, bytes, limit) = (name.as_str(), usage.live_bytes, QuotaShare::of(seen));
     let message =
         format!("`{name}` holds {} % of the data", bytes.saturating_mul(100) / all.max(1));
@@ -196,15 +207,16 @@ fn large_prefix(seen: &Examination) -> Option<Finding> {
     Some(finding)
 }
 
-/// The longest prefix that has a majority of something. All of Kubernetes is under `/registry/`, which says nothing.
+/// Returns the longest prefix that satisfies `has_most`. Ignores `/registry/`, because all Kubernetes keys are under
+/// it.
 fn dominant(keys: &Keyspace, has_most: impl Fn(&NamedUsage) -> bool) -> Option<&NamedUsage> {
     // Prefixes with a majority extend each other, so the last by name is the longest.
     keys.prefixes.iter().rfind(|prefix| has_most(prefix) && prefix.name.as_str() != "/registry/")
 }
 
-/// How much one kind of data may take before it needs action.
+/// The space that one kind of data may take before it needs action: a quarter of the smallest quota.
 struct QuotaShare {
-    /// Absent if the quota is unknown, or there is none.
+    /// The limit, or `None` if the quota is unknown or disabled.
     bytes: Option<u64>,
     described: String,
 }
@@ -240,6 +252,7 @@ fn leases(seen: &Examination) -> Option<Finding> {
             .detail(format!("{} of them have no key", keys.leases_without_keys))
             .details(owner);
     }
+
     let finding = finding
         .detail(format!("etcd revokes at most {REVOKE_RATE} leases per second, so keys may expire {} late", age(count / REVOKE_RATE)))
         .detail(format!("limit: {MANY_LEASES} (etcdplan's own)"))
@@ -252,11 +265,13 @@ fn free_pages(seen: &Examination) -> Option<Finding> {
         |database: DatabaseState| database.free_bytes > (database.file_bytes / 2).max(NOTABLE);
     let sparse: Vec<_> = seen.databases().filter(|(_, database)| is_sparse(*database)).collect();
     sparse.first()?;
+
     // etcd reuses free pages, but the quota counts them.
     let is_urgent = sparse.iter().any(|(_, database)| {
         database.file_bytes.saturating_sub(database.free_bytes) > LARGE_DATABASE
             || database.quota_bytes.is_some_and(|quota| database.file_bytes > quota / 2)
     });
+
     let message = format!(
         "most of the database file is free on {}",
         listed(sparse.iter().map(|(member, _)| member))

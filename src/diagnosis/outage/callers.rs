@@ -1,4 +1,5 @@
-//! Who calls the members and is turned away: the members of another cluster, and clients without a valid certificate.
+//! Reports connections that the members reject: from members of another cluster, and from clients without a valid
+//! certificate.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +12,18 @@ use crate::diagnosis::listed;
 use crate::evidence::etcd_log::Callers;
 use crate::evidence::hosts::Starter;
 
-/// A whole fleet of clients may be rejected for one reason.
+/// The most rejected clients to list. A whole fleet of clients may be rejected for one reason.
 const SHOWN_CLIENTS: usize = 5;
 
 impl Outage<'_> {
-    /// After a recovery, the lost hosts start their etcd at boot. Those that were read have an incident of their own.
+    /// Reports members of another cluster that call this one, as when lost hosts boot after a recovery. Skips hosts
+    /// that were read, because they get their own incident.
     pub(super) fn foreign_members(&self) -> Option<Finding> {
         let is_unseen = |(cluster, member): &&(ClusterId, Option<MemberId>)| {
             let mut owners = self.places.iter().filter_map(|place| place.site.owner());
             !owners.any(|it| it.cluster == *cluster && member.is_none_or(|id| id == it.member))
         };
+
         let (mut called, mut lines, mut hosts) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         for (place, callers) in self.callers() {
             for (cluster, member) in callers.foreign.iter().filter(is_unseen) {
@@ -31,6 +34,7 @@ impl Outage<'_> {
             }
         }
         called.dedup_by_key(|place| &place.name);
+
         let stop = match called.first()?.seen?.0.supervisor.starter() {
             Some(Starter::Manifest(file)) => Hint::default().run_on_host(shell_words::join([
                 "sudo",
@@ -45,6 +49,7 @@ impl Outage<'_> {
             step: stop.step,
             ..Hint::when("if it is the old cluster from before a recovery")
         };
+
         let whereabouts = if hosts.is_empty() {
             "etcd does not log their addresses: look on the hosts of former members".to_owned()
         } else {
@@ -76,6 +81,7 @@ impl Outage<'_> {
                 format!("{} has rejected `{host}`: {}", place.name, why.as_str())
             }));
         }
+
         if lines.is_empty() {
             return None;
         }
@@ -85,12 +91,14 @@ impl Outage<'_> {
             .into()
     }
 
+    /// Returns each host with this cluster's data, and the callers that were seen there.
     fn callers(&self) -> impl Iterator<Item = (&Place<'_>, &Callers)> {
         let own =
             self.places.iter().filter(|it| it.site.owner().map(|it| it.cluster) == self.cluster);
         own.filter_map(|place| Some((place, &place.seen?.1.callers)))
     }
 
+    /// Whether an address is localhost, or belongs to a member's host.
     fn is_of_member(&self, address: &str) -> bool {
         let machines = self.callers().filter_map(|(place, _)| Some(&place.seen?.0.machine));
         let on_hosts = machines.flat_map(|machine| machine.addresses.values().flatten().cloned());

@@ -1,4 +1,4 @@
-//! Why a member that served has lost its process.
+//! Describes why a member's process crashed.
 
 use super::last_words::{describe_last_exit, quoted};
 use super::log_patterns::cause_in;
@@ -23,5 +23,6 @@ pub(crate) fn describe_crash(report: &HostReport) -> Vec<Text> {
             last.previous_error.as_ref().map(|error| format!("it logged: {}", quoted(error)));
         crash.and_then(|crash| crash.describe()).into_iter().chain(error).collect()
     };
+
     lines.iter().map(|line| format!("`{}`: {line}", report.site.host).into()).collect()
 }

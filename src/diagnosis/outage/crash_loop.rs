@@ -7,7 +7,7 @@ use crate::evidence::hosts::{CrashLoop, Supervisor};
 use crate::plan::start_obstacles::Cause;
 
 impl Outage<'_> {
-    /// Returns a finding for each crash loop. If a fault already explains a loop, adds the loop to its evidence instead.
+    /// Returns a finding for each crash loop. A loop that a fault already explains joins that fault's evidence instead.
     pub(super) fn report_crash_loops(&self, faults: &mut Faults<'_>) -> Vec<Finding> {
         let mut findings = Vec::new();
         for place in &self.places {

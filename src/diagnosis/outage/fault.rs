@@ -1,4 +1,4 @@
-//! Why a member does not serve, and the words for it.
+//! The reason why a member does not serve, and its wording.
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
@@ -6,16 +6,17 @@ use crate::cluster::member::Name;
 use crate::diagnosis::listed;
 use crate::plan::start_obstacles::{Cause, Obstacle};
 
+/// The reason why one member does not serve, with the evidence and the manual repairs.
 #[derive(Clone, Debug)]
 pub(crate) struct Fault {
     pub cause: Cause,
-    /// Whether its process runs, and may go on running.
+    /// Whether the member's process is running, and is allowed to keep running.
     pub runs: bool,
-    /// If not, only its log names the cause, or nothing does.
+    /// Whether the host's state confirms the cause. If not, the cause is unknown or comes only from the log.
     pub is_from_facts: bool,
-    /// Whether the operator must rename its data. A join renames that of a removed member itself, but no other.
+    /// Whether the operator must rename the data on the host. A join renames only the data of a removed member.
     pub needs_rename: bool,
-    /// The first line says the most.
+    /// The lines of evidence, most important first.
     pub evidence: Vec<Text>,
     /// What the operator must do on the host first, in this order.
     pub repairs: Vec<Text>,
@@ -27,7 +28,7 @@ impl Fault {
         Self { cause, runs: false, is_from_facts: true, needs_rename: false, evidence, repairs }
     }
 
-    /// Whether all that is known is that its process runs, and what that has logged.
+    /// Whether the process is running, and its log is the only evidence of the cause.
     pub(crate) const fn is_vague(&self) -> bool {
         self.runs && !self.is_from_facts
     }
@@ -44,6 +45,7 @@ impl Fault {
         matches!(self.cause, Removed | OldData | OtherCluster | OwnCluster | CopiedData | EmptyData)
     }
 
+    /// Appends a repair, unless it is already listed.
     pub(super) fn repaired_by(mut self, repair: impl Into<Text>) -> Self {
         let repair = repair.into();
         self.repairs.extend((!self.repairs.contains(&repair)).then_some(repair));
@@ -58,7 +60,7 @@ impl Fault {
         help.into_iter().take(1).fold(self, Self::repaired_by)
     }
 
-    /// As in "etcd2 cannot start because a setting is invalid".
+    /// Returns the finding's message, such as "etcd2 cannot start because a setting is invalid".
     pub(crate) fn headline(&self, members: &[Name]) -> String {
         let (names, is_one) = (listed(members), members.len() == 1);
         let [is, was, has, s, its] = if is_one {
@@ -66,6 +68,7 @@ impl Fault {
         } else {
             ["are", "were", "have", "", "their"]
         };
+
         let what = match self.cause {
             Cause::Stopped => format!("{is} stopped"),
             Cause::Killed => format!("{was} killed"),

@@ -1,4 +1,4 @@
-//! What the logs say about a member: its own, and those of its peers.
+//! Extracts evidence about a member from its own log, and from its peers' logs.
 
 use super::log_patterns::{cause_in, last_errors};
 use super::{Fault, Outage, Place};
@@ -9,22 +9,24 @@ use crate::evidence::etcd_log::Complaint;
 use crate::evidence::hosts::{HostFacts, Kubelet, LastStart, ManifestState, RunState, Supervisor};
 use crate::plan::start_obstacles::Cause;
 
-/// A quoted message takes at most three lines.
+/// The length to which a quoted log message is shortened, so that it takes at most three lines.
 const QUOTED_BYTES: usize = 170;
 
-/// How many messages of a log are quoted if nothing explains them.
+/// The most log messages to quote if the cause is unknown.
 const QUOTED_MESSAGES: usize = 4;
 
-/// A peer that is turned away tries again several times a second.
+/// How often a rejection must be logged before it counts. A rejected peer retries several times a second.
 const REPEATED: usize = 3;
 
-/// As in "`etcd.service` failed 4 min ago: invalid value". If the cause is unknown, earlier errors follow.
+/// Describes the outcome of etcd's last start, as in "`etcd.service` failed 4 min ago: invalid value". If the cause is
+/// unknown, earlier errors follow.
 pub(super) fn describe_last_exit(facts: &HostFacts, last: &LastStart, cause: Cause) -> Vec<String> {
     let LastStart { state, seconds, log, .. } = last;
     let named = cause_in(log).filter(|(logged, _)| *logged == cause || log.is_fatal);
     let message = named.map(|(_, message)| message).or_else(|| {
         last_errors(log).next().filter(|_| cause == Cause::Unknown || *state == RunState::Failed)
     });
+
     let what = match state {
         RunState::Running if message.is_some() => "is running, and has logged".to_owned(),
         RunState::Running if cause == Cause::Unknown => {
@@ -38,6 +40,7 @@ pub(super) fn describe_last_exit(facts: &HostFacts, last: &LastStart, cause: Cau
         RunState::Vanished => "ended without an error".to_owned(),
         RunState::Killed { signal } => format!("was killed by signal {signal}"),
     };
+
     let supervisor = match &facts.supervisor {
         Supervisor::Kubelet(Kubelet { state: ManifestState::Active, .. }) => {
             "the static pod".to_owned()
@@ -45,6 +48,7 @@ pub(super) fn describe_last_exit(facts: &HostFacts, last: &LastStart, cause: Cau
         Supervisor::Kubelet(_) => return Vec::new(),
         other => format!("`{}`", other.name().unwrap_or("etcd")),
     };
+
     let when =
         seconds.filter(|_| state.has_ended()).map(|seconds| format!(" {} ago", age(seconds)));
     let guess = match state {
@@ -54,6 +58,7 @@ pub(super) fn describe_last_exit(facts: &HostFacts, last: &LastStart, cause: Cau
     };
     let reason = message.map(|message| format!(": {}", quoted(message))).unwrap_or_default();
     let first = format!("{supervisor} {what}{}{guess}{reason}", when.unwrap_or_default());
+
     let earlier =
         last_errors(log).filter(|other| cause == Cause::Unknown && Some(*other) != message);
     let earlier = earlier.map(|message| format!("before that: {}", quoted(message)));
@@ -68,19 +73,22 @@ impl Place<'_> {
 }
 
 impl Outage<'_> {
-    /// The last distinct things that the other members have logged about this one.
+    /// Quotes the most frequent distinct complaints that the other members have logged about this one.
     pub(super) fn words_of_peers(&self, place: &Place<'_>) -> Vec<Text> {
         let mut all: Vec<_> = self.complaints_about(place).collect();
-        // That only says that no process is there.
+        // A refused connection adds nothing if the process is known to have ended.
         let has_ended = place.seen.is_some_and(|(_, last)| last.state.has_ended());
         all.retain(|(_, it)| !(has_ended && it.text.as_str().ends_with("connection refused")));
+
         all.sort_by_key(|(_, complaint)| complaint.text.clone());
         all.dedup_by_key(|(_, complaint)| complaint.text.clone());
         all.sort_by_key(|(_, complaint)| std::cmp::Reverse(complaint.times));
         all.into_iter().take(QUOTED_MESSAGES / 2).map(|(peer, it)| has_logged(peer, it)).collect()
     }
 
-    /// etcd also checks the address that a peer connects from, and only the log of the other end shows that.
+    /// Returns a fault if a peer's log shows that it rejects this member's certificate for its address.
+    ///
+    /// etcd also checks the address that a peer connects from, and only the rejecting side logs that.
     pub(super) fn rejected_by_peers(&self, place: &Place<'_>) -> Option<Fault> {
         let is_rejection = |(_, complaint): &(_, &Complaint)| {
             let text = complaint.text.as_str();
@@ -91,6 +99,7 @@ impl Outage<'_> {
         };
         let (peer, complaint) =
             self.complaints_about(place).find(is_rejection).filter(|_| place.runs())?;
+
         let evidence = vec![
             format!("its peers reject the peer certificate of {}", place.name).into(),
             has_logged(peer, complaint),
@@ -111,6 +120,7 @@ impl Outage<'_> {
         let ids = member.clone().map(|member| format!("{:x}", member.id.0));
         let hosts = member.flat_map(|member| &member.peer_urls).map(Url::canonical_host);
         let names: Vec<_> = ids.chain(hosts).collect();
+
         let peers = self.places.iter().filter(move |peer| peer.site != place.site && peer.runs());
         let all = peers.filter_map(|peer| Some((peer, &peer.seen?.1.log.complaints)));
         all.flat_map(|(peer, complaints)| complaints.iter().map(move |it| (peer, it)))
@@ -122,7 +132,7 @@ fn has_logged(peer: &Place<'_>, complaint: &Complaint) -> Text {
     format!("{} has logged: {}", peer.name, quoted(&complaint.text)).into()
 }
 
-/// Go puts the cause of an error at its end, so a long message loses its middle.
+/// Shortens a long log message by cutting out its middle, because Go puts the cause of an error at the end.
 pub(super) fn quoted(message: &Text) -> String {
     let text = message.as_str();
     if text.len() <= QUOTED_BYTES {

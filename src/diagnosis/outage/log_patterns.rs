@@ -1,10 +1,12 @@
-//! The few words of etcd, Go and the supervisors that name a cause. Recorded logs of each version test them.
+//! Maps log messages of etcd, Go and the supervisors to causes. The patterns are tested on recorded logs of each
+//! version.
 
 use crate::base::text::Text;
 use crate::evidence::etcd_log::EtcdLog;
 use crate::plan::start_obstacles::Cause;
 
-/// In lower case. The first match wins: "failed to open database" may go on with "permission denied".
+/// Lowercase substrings that identify each cause. The first match wins, so the order matters: "failed to open database"
+/// may continue with "permission denied".
 const PATTERNS: &[(Cause, &[&str])] = &[
     (Cause::Removed, &["permanently removed"]),
     (Cause::Memory, &["out of memory", "cannot allocate memory", "failed to reserve page summary"]),
@@ -55,7 +57,7 @@ pub(super) fn cause_in(log: &EtcdLog) -> Option<(Cause, &Text)> {
     PATTERNS.iter().find_map(|(cause, patterns)| {
         let matches = |message: &&Text| {
             let message = message.as_str().to_lowercase();
-            // Any stray client is rejected.
+            // A rejected connection may come from any stray client, so it shows no cause.
             patterns.iter().any(|pattern| message.contains(pattern))
                 && !message.contains("rejected connection")
         };
@@ -63,14 +65,15 @@ pub(super) fn cause_in(log: &EtcdLog) -> Option<(Cause, &Text)> {
     })
 }
 
-/// The most telling first, and then the newest.
+/// Returns a log's errors: the most informative one, and then the others, newest first.
 pub(super) fn last_errors(log: &EtcdLog) -> impl Iterator<Item = &Text> {
     let first = most_telling(log.messages.iter());
     let others = log.messages.iter().filter(move |message| Some(*message) != first);
     first.into_iter().chain(others).chain(&log.earlier)
 }
 
-/// Go ends a panic of etcd with the same message, but without its error.
+/// Picks the newest message, preferring one that is not a panic line. Go's panic line repeats etcd's message without
+/// its error.
 fn most_telling<'a>(newest_first: impl Iterator<Item = &'a Text>) -> Option<&'a Text> {
     newest_first.min_by_key(|message| message.as_str().starts_with("panic: "))
 }

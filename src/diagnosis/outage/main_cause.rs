@@ -1,4 +1,5 @@
-//! Why one member does not serve. The facts of its host come first. Its log confirms them, or is quoted.
+//! Finds the main reason why one member does not serve. The state of its host comes first. Its log confirms the cause,
+//! or is quoted.
 
 use super::Fault;
 use super::last_words::describe_last_exit;
@@ -27,27 +28,31 @@ use crate::topology::Topology;
 pub(crate) struct MemberOnHost<'a> {
     pub topology: &'a Topology,
     pub members: &'a [LiveMember],
-    /// The job that would start it.
+    /// The job that would start the member.
     pub job: Job,
     pub facts: &'a HostFacts,
     pub last_start: &'a LastStart,
-    /// The other members that run.
+    /// The other running members, with the facts about their hosts.
     pub peers: Vec<(Name, &'a HostFacts)>,
 }
 
 impl MemberOnHost<'_> {
+    /// Diagnoses the member from the state of its host, or else from its last start.
     pub(crate) fn fault(&self) -> Fault {
         if let Some(fault) = self.stray_process_fault() {
             return fault;
         }
+
         let runs = !self.last_start.state.has_ended();
         let by_facts = if runs { self.process_fault() } else { self.start_fault() };
         let mut fault = by_facts.unwrap_or_else(|| self.with_other_version(self.by_last_start()));
+
         let is_unexplained = matches!(fault.cause, Cause::Stopped | Cause::Killed | Cause::Unknown);
         let timeout = self.start_timeout().filter(|_| !self.last_start.log.is_fatal);
         if let Some(timeout) = timeout.filter(|_| is_unexplained) {
             return Fault { runs, ..timeout.into() };
         }
+
         let last_words = describe_last_exit(self.facts, self.last_start, fault.cause);
         fault.evidence.extend(last_words.iter().map(|line| self.at_host(line)));
         Fault { runs, ..fault }
@@ -57,23 +62,26 @@ impl MemberOnHost<'_> {
         self.obstacles(Occasion::AsItIs).into_iter().filter(Obstacle::is_certain)
     }
 
-    /// Somebody has started etcd by hand, without the member's settings or as another user. Its lock on the database
-    /// makes each start by the supervisor fail as if the data were damaged.
+    /// Detects an etcd that was started manually, without the member's settings or as another user. Its lock on the
+    /// database makes each start by the supervisor fail as if the data were damaged.
     fn stray_process_fault(&self) -> Option<Fault> {
         let supervisor = self.facts.supervisor.name().filter(|_| self.facts.stored.is_some())?;
         let pid = self.facts.process.as_ref().filter(|process| !process.is_supervised)?.pid;
+
         // With the member's settings, it may only be waiting for a quorum.
         let answers = self.job.live.iter().any(|live| live.endpoint.is_some());
         let has_quorum = self.members.iter().any(|member| member.health == Health::Healthy);
         if answers || (!has_quorum && self.facts.running().is_none_or(has_urls)) {
             return None;
         }
+
         let path = &self.facts.data.path;
         let evidence = format!(
             "process {pid} was started manually, outside of `{supervisor}`, and uses `{path}`"
         );
         let fault = Fault::new(Cause::RunByHand, vec![self.at_host(&evidence)])
             .repaired_by(Hint::new("stop the process").run_on_host(format!("sudo kill {pid}")));
+
         let mut facts =
             HostFacts { process: None, supervisor_runs_other_data: false, ..self.facts.clone() };
         facts.readiness.listeners.retain(|listener| listener.pid != Some(pid));
@@ -99,6 +107,7 @@ impl MemberOnHost<'_> {
             awaits_install: false,
         };
         let mut found = obstacles(&start);
+
         if let Some(mut finding) = self.rejected_by_all_peers(&start)
             && self.has_settings()
             // An expired certificate needs no other CA.
@@ -109,6 +118,7 @@ impl MemberOnHost<'_> {
             }
             found.push(Obstacle { cause: Cause::Certificates, finding });
         }
+
         if self.last_start.is_database_damaged {
             let finding = Finding::refusal("E0512", self.at_host("its database is damaged"))
                 .detail(format!(
@@ -120,7 +130,8 @@ impl MemberOnHost<'_> {
         found
     }
 
-    /// If some peers accept its certificate, the fault is with the others.
+    /// Returns a finding if every configured peer rejects this member's certificate. If only some do, the fault is
+    /// theirs.
     fn rejected_by_all_peers(&self, start: &Start<'_>) -> Option<Finding> {
         let mut rejection = None;
         for (name, facts) in &self.peers {
@@ -134,16 +145,18 @@ impl MemberOnHost<'_> {
         rejection
     }
 
-    /// If not, they are lost or unknown, and their absence proves nothing about certificates.
+    /// Whether the member's settings were found, with its URLs. Lost or unknown settings prove nothing about
+    /// certificates.
     fn has_settings(&self) -> bool {
         self.facts.settings().is_some_and(|values| has_urls(&values))
     }
 
-    /// What keeps a member that is down from starting.
+    /// Finds the fault that keeps a member that is down from starting.
     fn start_fault(&self) -> Option<Fault> {
         if let Some(fault) = self.manifest_fault() {
             return Some(fault);
         }
+
         let logged = cause_in(&self.last_start.log).map(|(cause, _)| cause);
         let lacks_data = self.facts.data.state != DataState::Whole && !self.job.is_new();
         let mut found = self.obstacles(Occasion::AsItIs);
@@ -156,11 +169,13 @@ impl MemberOnHost<'_> {
             Cause::Network => obstacle.is_certain() && self.last_start.state == RunState::Stopped,
             _ => obstacle.is_certain(),
         });
+
         // No other repair is of use to a member without its data.
         found.sort_by_key(|Obstacle { cause, .. }| {
             let is_data = matches!(cause, Cause::MissingData | Cause::DamagedData);
             (*cause != Cause::Mount, !is_data, Some(*cause) != logged)
         });
+
         let mut found = found.into_iter();
         let mut fault = Fault::from(found.next()?);
         match fault.cause {
@@ -178,11 +193,13 @@ impl MemberOnHost<'_> {
         Some(found.fold(fault, Fault::and))
     }
 
-    /// Moving its manifest away is the usual way to stop a static pod.
+    /// Detects a static pod manifest that is missing or unreadable. Moving the manifest away is the usual way to stop
+    /// the pod.
     fn manifest_fault(&self) -> Option<Fault> {
         let Supervisor::Kubelet(Kubelet { manifest, state, .. }) = &self.facts.supervisor else {
             return None;
         };
+
         let missing = self.at_host(&format!("`{manifest}` is missing"));
         match (state, &self.facts.not_understood) {
             (ManifestState::Parked, _) => Some(Fault::new(Cause::Stopped, vec![missing])),
@@ -197,7 +214,8 @@ impl MemberOnHost<'_> {
         }
     }
 
-    /// A mistake in the path of the data or the WAL looks like its loss.
+    /// Replaces a data fault's repairs with a hint to correct the data or WAL path, if another path is likely. A wrong
+    /// path looks like lost data.
     fn with_other_data(&self, mut fault: Fault) -> Fault {
         let data = &self.facts.data;
         fault.repairs.clear();
@@ -207,6 +225,7 @@ impl MemberOnHost<'_> {
                 "if its WAL is in `{path}`, as on its peers, set `ETCD_WAL_DIR` to that path"
             ));
         }
+
         let own = self.job.live.as_ref().map(|live| live.id);
         let mut others = self.last_start.other_data.iter();
         let found = others.find(|(path, owner)| {
@@ -222,6 +241,7 @@ impl MemberOnHost<'_> {
         fault
     }
 
+    /// Quotes a peer's value for the first setting that is invalid on this member.
     fn value_of_peers(&self) -> Option<Text> {
         let values = self.facts.settings()?;
         let (key, _) =
@@ -230,7 +250,7 @@ impl MemberOnHost<'_> {
         Some(format!("on {peer}, it is set to `{}`", facts.settings()?.get(key)?).into())
     }
 
-    /// What keeps a process from serving.
+    /// Finds the fault that keeps a running process from serving.
     fn process_fault(&self) -> Option<Fault> {
         let thaw =
             match (self.last_start.state, &self.facts.process, self.facts.supervisor.container()) {
@@ -250,6 +270,7 @@ impl MemberOnHost<'_> {
             let fault = Fault::new(Cause::Frozen, vec![evidence]);
             return Some(fault.repaired_by(Hint::default().run_on_host(format!("sudo {thaw}"))));
         }
+
         // A certificate that is not for the client URL is only a risk as long as the member answers there.
         let answers = self.job.live.iter().any(|live| live.endpoint.is_some());
         let mut found = self.obstacles(Occasion::AsItIs);
@@ -258,6 +279,7 @@ impl MemberOnHost<'_> {
         if !self.has_settings() && self.facts.running().is_some_and(|values| !has_urls(values)) {
             return with(Cause::Settings);
         }
+
         let fault = self
             .scheme_fault()
             .or_else(|| with(Cause::Certificates))
@@ -267,7 +289,8 @@ impl MemberOnHost<'_> {
             .or_else(|| self.open_files_fault())
             .or_else(|| with(Cause::FullDisk))
             .or_else(|| with(Cause::UnwritableDisk))?;
-        // A restart would meet these too.
+
+        // The remaining obstacles would block a restart too.
         let is_other = |it: &Obstacle| ![Cause::Unsupported, Cause::Network].contains(&it.cause);
         Some(found.into_iter().filter(is_other).fold(fault, Fault::and))
     }
@@ -280,7 +303,7 @@ impl MemberOnHost<'_> {
         lacks_files(open, limit).then(|| fault.repaired_by(clients_hint()).repaired_by(FILES_HELP))
     }
 
-    /// The port is open, but one side speaks TLS and the other does not.
+    /// Detects a listener whose scheme differs from the advertised URL's: the port is open, but only one side uses TLS.
     fn scheme_fault(&self) -> Option<Fault> {
         let (values, member) = (self.facts.running()?, self.job.live.as_ref()?);
         for (advertised, setting) in [
@@ -305,13 +328,16 @@ impl MemberOnHost<'_> {
         None
     }
 
-    /// The checks of a start expect that connections to the member are refused.
+    /// Detects an advertised URL on which the running etcd does not listen, or at which its peers are refused.
+    ///
+    /// The checks before a start miss this, because they expect connections to the member to be refused.
     fn listener_fault(&self) -> Option<Fault> {
         let (facts, member) = (self.facts, self.job.live.as_ref()?);
         let own = || facts.readiness.listeners.iter().filter(|listener| facts.is_own(listener));
         if facts.process.is_none() || own().next().is_none() {
             return None;
         }
+
         let is_unheard = |url: &&Url| {
             facts.machine.has_address(url.host())
                 && !url.is_socket()
@@ -325,6 +351,7 @@ impl MemberOnHost<'_> {
                 self.peers.iter().map(|(_, peer)| peer.readiness.reach.get(url.authority()));
             attempts.any(|how| how == Some(&Reach::Refused))
         };
+
         let refused = member.peer_urls.iter().find(is_refused);
         let client = member.client_urls.first().filter(|_| member.endpoint.is_none());
         for (url, setting) in
@@ -337,6 +364,7 @@ impl MemberOnHost<'_> {
                 fault.repaired_by(Hint::new(format!("add that URL to `{setting}`")).on_host()),
             );
         }
+
         let evidence = self
             .at_host(&format!("etcd listens on `{}`, but its peers are refused there", refused?));
         Some(
@@ -345,12 +373,12 @@ impl MemberOnHost<'_> {
         )
     }
 
-    /// For a member whose facts show no obstacle.
+    /// Derives the fault from the state and the log of the last start. Used if the host shows no obstacle.
     fn by_last_start(&self) -> Fault {
         let LastStart { state, log, .. } = self.last_start;
         let cause = match (state, cause_in(log)) {
             (RunState::OutOfMemory, _) => Cause::Memory,
-            // What it has logged before did not end it.
+            // The process was killed, so earlier errors in its log are not the cause.
             (RunState::Killed { signal: 9 } | RunState::Vanished, _) => Cause::Killed,
             (RunState::Running, Some((cause @ (Cause::Certificates | Cause::Names), _))) => cause,
             (RunState::Running, _) => Cause::Unknown,
@@ -364,6 +392,7 @@ impl MemberOnHost<'_> {
             (_, Some((cause, _))) => cause,
             _ => Cause::Unknown,
         };
+
         let repair = match cause {
             Cause::Stopped
             | Cause::Killed
@@ -378,6 +407,7 @@ impl MemberOnHost<'_> {
             Cause::FullDisk => Some("free up space for etcd's data, or mount a larger disk"),
             _ => Some("correct that on the host, unless somebody already has"),
         };
+
         let repairs = repair.map(Text::from).into_iter().collect();
         Fault {
             is_from_facts: state.has_ended() || cause == Cause::Names,
@@ -386,7 +416,10 @@ impl MemberOnHost<'_> {
         }
     }
 
-    /// Two minor versions may run side by side, so only a failed start shows that the cluster or the data is past that.
+    /// Refines a fault of the etcd binary if its minor version differs from the peers'.
+    ///
+    /// Two minor versions may run side by side, so only a failed start shows that the cluster or the data no longer
+    /// allows that.
     fn with_other_version(&self, fault: Fault) -> Fault {
         let running = self.members.iter().filter_map(|member| member.version).min();
         let Some((installed, needed)) = self.facts.readiness.version.zip(running) else {
@@ -395,6 +428,7 @@ impl MemberOnHost<'_> {
         if fault.cause != Cause::Program || installed.minor == needed.minor {
             return fault;
         }
+
         let evidence = format!("etcd {installed} is installed, and its peers run {needed}");
         Fault::new(Cause::Program, vec![self.at_host(&evidence)])
             .repaired_by(format!("install etcd {needed} there"))

@@ -19,7 +19,8 @@ use crate::plan::host_settings::{CLUSTER_STATE, urls};
 use crate::plan::start_obstacles::Cause;
 
 impl Outage<'_> {
-    /// `None`: the three agree, or the host has nothing to do with the cluster yet.
+    /// Returns a fault if the member list, the host's settings and its data disagree. Returns `None` if they agree, or
+    /// if the host has nothing to do with the cluster yet.
     pub(super) fn difference(&self, place: &Place<'_>) -> Option<Fault> {
         let Some((facts, last)) = place.seen else { return self.never_reached(place) };
         let mut fault = if let Some(fault) = self.foreign_data(place, facts) {
@@ -33,6 +34,7 @@ impl Outage<'_> {
         } else {
             return None;
         };
+
         let mut is_explained = true;
         if let Some(member) = place.member.as_ref().filter(|_| place.is_unstarted()) {
             let wrong = self.wrong_first_start(place, facts, fault.cause);
@@ -40,6 +42,7 @@ impl Outage<'_> {
             fault.evidence.insert(0, was_added(member));
             fault.evidence.extend(wrong);
         }
+
         if !fault.has_foreign_data() && last.state == RunState::Failed {
             fault.evidence.extend(place.describe_last_exit(if is_explained {
                 fault.cause
@@ -51,11 +54,13 @@ impl Outage<'_> {
         Some(fault)
     }
 
+    /// Returns a fault if the host has data that must not run in this cluster, and says whose data it is.
     fn foreign_data(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
         let (Owner { member, cluster }, ours) = (facts.data.owner?, self.cluster?);
         let anchor = self.anchor.filter(|anchor| *anchor != place.site);
         let pick = |added, other| if place.is_unstarted() { added } else { other };
         let other_cluster = pick(Cause::OwnCluster, Cause::OtherCluster);
+
         let (cause, whose) = if let (Some(restored), true) =
             (&facts.data.unstarted_restore, cluster != ours)
         {
@@ -92,6 +97,7 @@ impl Outage<'_> {
             let other = self.members.iter().find(|listed| listed.id == member && is_other)?;
             (Cause::CopiedData, format!("{other}, and not its own"))
         };
+
         let evidence = place.at_host(&format!("`{}` has the data of {whose}", facts.data.path));
         // A replacement expects the data of its own member, and a recovery would not leave later writes behind.
         let needs_rename = !matches!(cause, Cause::Removed | Cause::OldData)
@@ -132,7 +138,8 @@ impl Outage<'_> {
         voters().filter(has_its_data).count() > voters().count() / 2
     }
 
-    /// Whether a copy may have writes that no other disk has: it has run on, or its original is gone during an outage.
+    /// Whether copied data may have writes that no other disk has: etcd kept running on it, or the original is gone
+    /// during an outage.
     pub(super) fn may_be_last_copy(&self, place: &Place<'_>) -> bool {
         let is_orphan =
             place.site.owner().is_some_and(|it| self.original(place, it.member).is_none());
@@ -140,7 +147,8 @@ impl Outage<'_> {
         place.site.may_be_ahead_of_all() || (is_orphan && is_needed && !place.site.has_no_write())
     }
 
-    /// The members of a new cluster are empty too, but the file has no id for that cluster yet.
+    /// Whether a member restarted on an empty disk during an outage, while other hosts may have writes. The members of
+    /// a new cluster are empty too, but the file has no id for that cluster yet.
     fn has_begun_again(&self, place: &Place<'_>) -> bool {
         let is_named = self.file.exists && self.file.topology.cluster.id.is_some();
         let may_have_writes = |other: &Place<'_>| match other.seen {
@@ -152,7 +160,7 @@ impl Outage<'_> {
             && self.places.iter().any(may_have_writes)
     }
 
-    /// Without a quorum, only the databases of its peers tell.
+    /// Whether a member was removed from the cluster. Without a quorum, the reference host's database decides.
     fn is_removed(&self, member: MemberId) -> bool {
         match self.live.filter(|_| self.has_quorum()) {
             Some(live) => live.member(member).is_none(),
@@ -163,8 +171,10 @@ impl Outage<'_> {
         }
     }
 
-    /// A member that has begun again on an empty disk may have elected a leader that lacks committed writes. A start of
-    /// the member that has them would mix two histories.
+    /// Whether the serving members lack this host's last write.
+    ///
+    /// A member that restarted on an empty disk may have elected a leader that lacks committed writes. Starting the
+    /// member that has them would mix two histories.
     pub(super) fn has_lost_writes_of(&self, place: &Place<'_>) -> bool {
         let serving = self.places.iter().filter(|other| other.serves() && self.has_quorum());
         let compared =
@@ -183,14 +193,15 @@ impl Outage<'_> {
         Some(&self.places.iter().find(is_home).filter(|_| is_copy)?.name)
     }
 
-    /// Somebody has started etcd for this cluster without `member add`. A typo in that command is told at the member
-    /// that it has added.
+    /// Detects an etcd that tried to join this cluster without `member add`. A typo in that command is reported for the
+    /// added member instead.
     fn not_added(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Fault> {
         let has_typo = self.places.iter().any(|other| other.is_unstarted() && other.seen.is_none());
         let evidence = self.unknown_address(place, facts).filter(|_| !has_typo)?;
         Some(Fault::new(Cause::NotAdded, vec![evidence]))
     }
 
+    /// Returns the fault of a member that was added but has never started, and whose host could not be read.
     fn never_reached(&self, place: &Place<'_>) -> Option<Fault> {
         let member = place.member.as_ref().filter(|_| place.is_unstarted())?;
         let mut evidence = vec![was_added(member)];
@@ -206,6 +217,7 @@ impl Outage<'_> {
             .filter_map(|place| Some((place, self.unknown_address(place, place.seen?.0)?)))
     }
 
+    /// Returns a line of evidence if the host's etcd failed to join this cluster, and is not in the member list.
     fn unknown_address(&self, place: &Place<'_>, facts: &HostFacts) -> Option<Text> {
         let has_failed = place.seen?.1.state == RunState::Failed;
         let is_known = |url: &_| self.members.iter().any(|member| member.peer_urls.contains(url));
@@ -239,13 +251,15 @@ impl Outage<'_> {
             .into()
     }
 
-    /// An even number of voters is rarely meant, and the host that would tell why was not read.
+    /// Warns about a peer in `initial-cluster` that is not a member, and whose host was not read. Applies only without
+    /// a topology file and with an even number of voters, which is rarely intended.
     pub(super) fn missing_member(&self) -> Option<Finding> {
         let is_even = self.live?.standing().voters.is_multiple_of(2);
         let hosts = self.places.iter().filter_map(|place| Some((place, place.seen?.0)));
         let named = hosts.flat_map(|(place, facts)| {
             first_members(facts).into_iter().map(move |url| (place, url))
         });
+
         let is_read = |url: &Url| {
             self.members.iter().any(|it| it.peer_urls.iter().any(|own| own.host() == url.host()))
                 || self.places.iter().filter_map(|it| it.seen).any(|(it, _)| {
@@ -254,6 +268,7 @@ impl Outage<'_> {
         };
         let (place, url) =
             named.filter(|_| is_even && !self.file.exists).find(|(_, url)| !is_read(url))?;
+
         let message = format!(
             "the settings of {} also name `{url}`, which is not a member, and whose host was not read",
             place.name
@@ -263,7 +278,7 @@ impl Outage<'_> {
             .into()
     }
 
-    /// The settings that keep a member that was added from joining.
+    /// Describes the settings that keep a newly added member from joining.
     fn wrong_first_start(&self, place: &Place<'_>, facts: &HostFacts, cause: Cause) -> Vec<Text> {
         let Some(stored) = facts.stored.as_ref().filter(|_| cause != Cause::OldData) else {
             return Vec::new();
@@ -272,6 +287,7 @@ impl Outage<'_> {
         if first.is_empty() {
             return vec![place.at_host("etcd is not set up to join yet")];
         }
+
         if let Some(((own, _), member)) = place.own_urls().zip(place.member.as_ref())
             && own.shares_host(&member.peer_urls)
             && !own.shares_any(&member.peer_urls)
@@ -281,6 +297,7 @@ impl Outage<'_> {
                 "its peer URL is `{own}`, but `member add` was given `{added}`"
             ))];
         }
+
         let file = |key: &Key| {
             stored.settings.get(key).map_or(&stored.place_of(key, None).file, |it| &it.file)
         };
@@ -292,6 +309,7 @@ impl Outage<'_> {
                 "`{CLUSTER_STATE}` is `{state}` in `{file}`, and a join needs `existing`"
             ));
         }
+
         let key = Key::named("ETCD_INITIAL_CLUSTER");
         let listed: BTreeSet<_> =
             self.members.iter().flat_map(|it| &it.peer_urls).cloned().collect();
@@ -303,6 +321,7 @@ impl Outage<'_> {
                 (!urls.is_empty()).then(|| format!("`{key}` in `{}` {what} `{urls}`", file(&key))),
             );
         }
+
         lines.iter().map(|line| place.at_host(line)).collect()
     }
 }
@@ -346,13 +365,14 @@ fn likely_new_address<'a>(
 }
 
 impl Place<'_> {
-    /// The peer and client URLs in its settings.
+    /// Returns the advertised peer and client URLs in the host's settings.
     pub(super) fn own_urls(&self) -> Option<(Urls, Urls)> {
         let settings = self.seen?.0.settings()?;
         Some((urls(&settings, &Key::PEER_URLS), advertised_client_urls(&settings)))
     }
 
-    /// If the host has lost the address on which its member listens, returns the member's URLs at the most similar one.
+    /// If the host has lost the address on which its member listens, returns the peer and client URLs at its likely new
+    /// address.
     pub(super) fn urls_at_new_address(&self) -> Option<(Urls, Urls)> {
         let (facts, _) = self.seen?;
         let (peers, clients) = self.own_urls()?;
@@ -374,12 +394,15 @@ impl Place<'_> {
         Some((moved(&peers), moved(&clients)))
     }
 
-    /// `member update` had a typo, or was left out when the host got another address. A restore without flags lists its
-    /// member at localhost.
+    /// Detects a member whose peer URL in the member list does not lead to its host.
+    ///
+    /// This happens if `member update` had a typo or was skipped after an address change, and after a restore without
+    /// flags, which lists the member at localhost.
     fn other_address(&self) -> Option<Fault> {
         let (facts, member) = (self.seen?.0, self.member.as_ref()?);
         facts.data.owner.filter(|owner| owner.member == member.id)?;
         let ((own, clients), listed) = (self.own_urls()?, &member.peer_urls);
+
         let leads_here = |url: &Url| {
             let serves = |own: &Url| {
                 own.port() == url.port()
@@ -390,6 +413,7 @@ impl Place<'_> {
         if own.shares_any(listed) || listed.iter().any(leads_here) || !own.iter().any(leads_here) {
             return None;
         }
+
         let evidence =
             format!("its settings have `{own}`, but its peers look for it at `{listed}`");
         let fault = Fault::new(Cause::OtherAddress, vec![self.at_host(&evidence)]);

@@ -1,4 +1,4 @@
-//! What is wrong on the host of a member that still serves: it would not come back, or its disk is nearly full.
+//! Finds risks on the hosts of running members, such as a restart that would fail or a nearly full disk.
 
 use super::fault::because;
 use super::{MemberOnHost, Outage, Place};
@@ -10,11 +10,12 @@ use crate::diagnosis::listed;
 use crate::evidence::hosts::{Reach, unchecked};
 use crate::plan::start_obstacles::{Cause, Obstacle, Occasion, WAL_KIB, check_next_version};
 
-/// On a large disk, this is room enough: etcd advises against larger databases.
+/// The free space that is enough on a disk of any size, because etcd advises against larger databases.
 const AMPLE_KIB: u64 = 8 << 20;
 
 impl Outage<'_> {
-    /// The same fault of several members is one finding, with one line for each member.
+    /// Returns the risks on the given hosts. Members whose restart would fail for the same cause share one finding,
+    /// with a line for each.
     pub(super) fn risks(&self, places: &[&Place<'_>]) -> Vec<Finding> {
         let (mut findings, mut certain, mut full) = (Vec::new(), Vec::new(), Vec::new());
         // The ports of a member in a crash loop open and close during the probes, which looks like a firewall.
@@ -26,6 +27,7 @@ impl Outage<'_> {
                     if place.member.is_some() { Severity::Error } else { Severity::Warning };
                 findings.push(Finding { severity, ..unchecked(why) });
             }
+
             let Some(member) = self.on_host(place).filter(|_| place.runs()) else { continue };
             let lacking = member.lack_of_room();
             for obstacle in
@@ -41,11 +43,13 @@ impl Outage<'_> {
                     _ => findings.push(Finding { severity: Severity::Warning, ..obstacle.finding }),
                 }
             }
+
             full.extend(lacking.map(|line| (&place.name, line)));
             if place.crash_loop().is_none() {
                 findings.extend(self.closed_client_port(place));
             }
         }
+
         while let Some(cause) = certain.first().map(|(_, obstacle)| obstacle.cause) {
             let mut alike: Vec<_> =
                 certain.extract_if(.., |(_, other)| other.cause == cause).collect();
@@ -56,6 +60,7 @@ impl Outage<'_> {
             let causes = alike.into_iter().map(|(_, obstacle)| obstacle.finding);
             findings.push(Finding::problem(code::NEXT_START_FAILS, message).with_causes(causes));
         }
+
         if !full.is_empty() {
             let (names, lines): (Vec<_>, Vec<_>) = full.into_iter().unzip();
             let finding =
@@ -68,6 +73,7 @@ impl Outage<'_> {
         findings
     }
 
+    /// Checks the etcd version that the member would run after a restart.
     fn installed_version(&self, place: &Place<'_>) -> Option<Obstacle> {
         let ((facts, _), member) = (place.seen?, place.member.as_ref()?);
         let finding =
@@ -77,9 +83,13 @@ impl Outage<'_> {
             .then_some(Obstacle { cause: Cause::Program, finding })
     }
 
-    /// A tunnel ends on the member's own host, and so passes no firewall. One that shuts all peers out is on purpose.
+    /// Reports a client port that no peer can reach, although other client ports are reachable.
+    ///
+    /// etcdplan's own tunnel ends on the member's host, so it bypasses firewalls. A firewall that blocks all client
+    /// ports counts as intentional.
     fn closed_client_port(&self, place: &Place<'_>) -> Option<Finding> {
         place.member.as_ref().filter(|member| !member.is_impersonated(&self.members))?;
+
         let attempts = |to: &Place<'_>| -> Vec<&Reach> {
             let url = to.member.as_ref().and_then(|member| member.client_urls.first());
             let hosts = self.places.iter().filter_map(|from| Some(&from.seen?.0.readiness.reach));
@@ -89,6 +99,7 @@ impl Outage<'_> {
         let how = *attempts(place)
             .first()
             .filter(|_| !is_open(place) && self.places.iter().any(is_open))?;
+
         let to = place.member.as_ref()?.client_urls.first()?.authority();
         let message = format!(
             "{} is running, but a firewall or the network may keep its clients out",
@@ -107,7 +118,8 @@ impl Outage<'_> {
 }
 
 impl MemberOnHost<'_> {
-    /// Nothing is certain about a member whose data or supervisor was not found.
+    /// Returns the obstacles to a start after a reboot. They are marked as unsupported, which makes them warnings, if
+    /// the member's data or supervisor was not found.
     fn obstacles_to_a_boot(&self) -> Vec<Obstacle> {
         let mut found = self.obstacles(Occasion::AfterBoot);
         let is_hidden = self.facts.data.is_guess || self.facts.supervisor.name().is_none();
@@ -118,22 +130,26 @@ impl MemberOnHost<'_> {
         found
     }
 
+    /// Returns an obstacle if systemd killed the last start for exceeding `TimeoutStartSec`.
     pub(super) fn start_timeout(&self) -> Option<Obstacle> {
         let (limit, unit) =
             (self.last_start.exceeded_timeout.as_ref()?, self.facts.supervisor.name()?);
         let message = format!("systemd killed etcd during startup: `TimeoutStartSec` is {limit}");
+
         let dir = shell_words::join([format!("/etc/systemd/system/{unit}.d")]);
         let write =
             format!("(echo '[Service]'; echo TimeoutStartSec=0) | sudo tee {dir}/zz-timeout.conf");
         let command = format!("sudo mkdir -p {dir} && {write} && sudo systemctl daemon-reload");
         let host = format!("`{}`", self.job.place().host);
+
         let finding = Finding::refusal("E0512", self.at_host(&message))
             .detail("a start by etcdplan lifts that limit only until the next reboot")
             .help(Hint::new("remove the limit").run_on_host(command).at(host));
         Some(Obstacle { cause: Cause::StartTimeout, finding })
     }
 
-    /// etcd needs room for its next two WAL segments, and a disk that is 95 % full soon has none.
+    /// Returns a line of evidence if the data or WAL disk is nearly full. etcd needs space for its next two WAL
+    /// segments, and a disk that is 95 % full soon has none.
     fn lack_of_room(&self) -> Option<Text> {
         let data = &self.facts.data;
         [&data.path].into_iter().chain(&data.wal_dir).filter(|_| !data.is_guess).find_map(|path| {

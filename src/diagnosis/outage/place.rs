@@ -1,4 +1,4 @@
-//! A host, with the member that runs there or should.
+//! A host under diagnosis, with the member that runs there or should run there.
 
 use crate::base::text::Text;
 use crate::cluster::member::{Health, Name, first_member};
@@ -10,13 +10,15 @@ use crate::topology::{MemberSpec, Topology};
 pub(super) struct Place<'a> {
     pub site: &'a Site,
     pub name: Name,
-    /// As the cluster lists it. If no member answers, as a database lists it, or else as the file describes it.
+    /// The host's member, from the live member list. If no member answers, it comes from a database, or else from the
+    /// file.
     pub member: Option<LiveMember>,
+    /// The host's facts and etcd's last start there, if the host was read.
     pub seen: Option<(&'a HostFacts, &'a LastStart)>,
 }
 
 impl<'a> Place<'a> {
-    /// `anchor` has the data that stands for the cluster if no member answers.
+    /// Pairs a host's report with its member. If no member answers, the member list stored on `anchor` is used.
     pub(super) fn new(
         report: &'a HostReport,
         topology: &Topology,
@@ -35,6 +37,7 @@ impl<'a> Place<'a> {
             }
             None => entry.and_then(|entry| stored_member(entry, site, anchor)),
         };
+
         let on_host = || {
             let (member, listed) = (member.as_ref()?, &live?.members);
             let name = Unpublished { member, listed, settings: &facts?.settings()? }.name_on_host();
@@ -43,10 +46,11 @@ impl<'a> Place<'a> {
         let name = site.entry.clone().or_else(|| member.as_ref()?.name.clone()).or_else(on_host);
         let name = name.or_else(|| Some(member.as_ref()?.to_string().into()));
         let name = name.unwrap_or_else(|| site.host.as_str().into());
+
         Self { site, name, member, seen: facts.zip(report.last_start.as_ref()) }
     }
 
-    /// If the file has another address for a member than the list, its host was read once for each.
+    /// Merges hosts that were read twice, because the file and the member list have different addresses for one member.
     pub(super) fn merge_doubles(places: &mut Vec<Self>) {
         for listed in places.extract_if(.., |place| place.site.entry.is_none()).collect::<Vec<_>>()
         {
@@ -80,7 +84,8 @@ impl<'a> Place<'a> {
         self.member.as_ref().is_some_and(|it| matches!(it.health, Health::Healthy | Health::Behind))
     }
 
-    /// The help for a stored `force-new-cluster`, with which any later start would drop the other members.
+    /// Returns a hint to delete `force-new-cluster` if the host's settings have it. Any later start would drop the
+    /// other members.
     pub(super) fn end_of_force(&self) -> Option<Text> {
         let (file, host) = (self.seen?.0.forced_in.as_ref()?, &self.site.host);
         Some(format!("delete `force-new-cluster` from `{file}` on `{host}`").into())
@@ -91,7 +96,8 @@ impl<'a> Place<'a> {
     }
 }
 
-/// `None`: the entry is no member, by the database of `anchor`.
+/// Finds an entry's member in the member list stored on `anchor`, or else derives it from the entry. Returns `None` if
+/// that list shows that the entry is not a member.
 fn stored_member(entry: &MemberSpec, site: &Site, anchor: Option<&Site>) -> Option<LiveMember> {
     let owner = site.owner().map(|owner| owner.member);
     let list = anchor.and_then(Site::history).map(|it| it.members.as_slice()).unwrap_or_default();
@@ -102,11 +108,13 @@ fn stored_member(entry: &MemberSpec, site: &Site, anchor: Option<&Site>) -> Opti
         let id = owner.unwrap_or_else(|| first_member(&entry.peer_urls, "").0);
         return (list.is_empty() || is_ours).then(|| as_member(entry, id));
     };
+
     // The databases of some releases have no names at all.
     let has_names = list.iter().any(|member| member.name.is_some());
     if listed.name.is_none() && has_names && owner != Some(listed.id) {
         return Some(LiveMember { health: Health::Unstarted, ..listed });
     }
+
     let LiveMember { id, peer_urls, role, .. } = listed;
     Some(LiveMember { peer_urls, role, ..as_member(entry, id) })
 }

@@ -1,4 +1,4 @@
-//! The cluster as the engine will find it, once the operator has followed the earlier helps of a remedy.
+//! Projects the state of the cluster after a remedy's earlier hints, so that the planner can check the next command.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +19,7 @@ use crate::plan::request::Request;
 use crate::plan::start_obstacles::{Cause, has_urls};
 use crate::topology::{DataPolicy, HostDefaults, MemberSpec, Topology, errors_in};
 
+/// The topology, cluster and hosts as they will be once the operator has followed the hints so far.
 #[derive(Clone)]
 pub(super) struct Prospect {
     topology: Topology,
@@ -28,12 +29,12 @@ pub(super) struct Prospect {
     evidence: Evidence,
     /// The entries whose data keeps etcd from starting.
     damaged: Vec<Name>,
-    /// The obstacles that the repairs remove.
+    /// The messages of the obstacles that the manual repairs remove.
     settled: Vec<Text>,
 }
 
 impl Prospect {
-    /// After the work by hand on all hosts.
+    /// Projects the state after the manual repairs on all hosts.
     pub(super) fn new(outage: &Outage<'_>, faults: &[(&Place<'_>, Fault)]) -> Self {
         let mut topology = outage.file.topology.clone();
         topology.cluster.id = topology.cluster.id.and(outage.cluster);
@@ -42,6 +43,7 @@ impl Prospect {
             let unlisted: Vec<_> = unlisted.filter_map(|place| place.site.entry.as_ref()).collect();
             topology.members.retain(|entry| !unlisted.contains(&&entry.name));
         }
+
         let silent = || Observation {
             format_version: FORMAT_VERSION.to_owned(),
             cluster_id: outage.cluster.unwrap_or_default(),
@@ -62,6 +64,7 @@ impl Prospect {
             damaged: Vec::new(),
             settled: Vec::new(),
         };
+
         prospect.hosts.0.iter_mut().filter_map(facts_mut).for_each(|facts| facts.forced_in = None);
         for (place, fault) in faults {
             prospect.repair(place, fault);
@@ -72,7 +75,8 @@ impl Prospect {
         prospect
     }
 
-    /// Once all members that can come back serve. The others are `lost`.
+    /// Assumes a restored quorum: marks the `lost` members dead and all other started members healthy, and picks a
+    /// leader.
     pub(super) fn with_quorum(mut self, lost: &[MemberId]) -> Self {
         let listed = self.live.members.clone();
         for member in self.live.members.iter_mut().filter(|it| it.health != Health::Unstarted) {
@@ -81,10 +85,12 @@ impl Prospect {
                 (member.name, member.client_urls) =
                     (Some(own.name.clone()), own.client_urls.clone());
             }
+
             let is_back = !lost.contains(&member.id);
             member.health = if is_back { Health::Healthy } else { Health::Dead };
             member.endpoint = member.client_urls.first().filter(|_| is_back).cloned();
         }
+
         let leader = self.live.voters().find(|it| it.endpoint.is_some()).map(|it| it.id);
         self.live.leader = leader;
         self.live.disturbances.remove(&Disturbance::Election);
@@ -93,7 +99,7 @@ impl Prospect {
         self
     }
 
-    /// Adds the entry of a host's member to the file, unless it has one. Returns the help for that.
+    /// Adds an entry for a host's member to the projected topology, unless it has one. Returns the hint for that edit.
     pub(super) fn add_entry(&mut self, outage: &Outage<'_>, place: &Place<'_>) -> Option<Hint> {
         let drafted = place.entry(outage.file.topology);
         let member = place.member.as_ref();
@@ -104,6 +110,7 @@ impl Prospect {
         if self.topology.members.iter().any(is_its) {
             return None;
         }
+
         let entry = drafted.cloned().or_else(|| Some(new_entry(outage, member?, Some(place))))?;
         if let Some(site) = self.site(place) {
             site.entry = Some(entry.name.clone());
@@ -111,7 +118,8 @@ impl Prospect {
         Some(self.push_entry(entry))
     }
 
-    /// Any `apply` would remove the members that the file lacks, so those that answer or have their data get an entry.
+    /// Adds an entry for each member that the file lacks, if it answers or has its data, and returns the hints.
+    /// Otherwise the next `apply` would remove those members.
     pub(super) fn add_entries_of_members(&mut self, outage: &Outage<'_>) -> Vec<Hint> {
         let mut helps = Vec::new();
         for member in outage.members.iter().filter(|member| member.name.is_some()) {
@@ -135,6 +143,7 @@ impl Prospect {
         helps
     }
 
+    /// Appends an entry to the projected topology, and returns the hint for that edit.
     fn push_entry(&mut self, mut entry: MemberSpec) -> Hint {
         entry.complete(&self.topology.host, &self.topology.services());
         let address = Some(entry.address()).filter(|it| *it != entry.peer_urls.first_host());
@@ -147,9 +156,11 @@ impl Prospect {
             address.unwrap_or_default()
         );
         let role = if entry.role == Role::Learner { ", role: learner" } else { "" };
+
         let (before, name, urls) =
             (errors_in(&self.topology), entry.name.clone(), entry.peer_urls.clone());
         self.topology.members.push(entry);
+
         // Only the operator knows a zone, or which of two addresses is wrong.
         let mut errors = errors_in(&self.topology).into_iter();
         if let Some(error) = errors.find(|it| before.iter().all(|old| old.code != it.code)) {
@@ -160,14 +171,16 @@ impl Prospect {
         Hint::new(format!("add this entry to `members`: `- {{ {fields}{role} }}`")).edits_file()
     }
 
-    /// Takes the entry of a host's member out of the file, if it has one.
+    /// Removes the entry of a host's member from the projected topology, and returns its name.
     pub(super) fn remove_entry(&mut self, place: &Place<'_>) -> Option<Name> {
         let name = self.site(place)?.entry.take()?;
         self.topology.members.retain(|entry| entry.name != name);
         Some(name)
     }
 
-    /// `adopt` allows an even number of voters only if the cluster has one.
+    /// Sets `policy.allowEvenVoters` if the projected topology needs it, and returns the hint for that edit.
+    ///
+    /// Without a file, this follows `adopt`, which sets the policy only if the cluster has an even number of voters.
     pub(super) fn allow_even_voters(&mut self, outage: &Outage<'_>) -> Option<Hint> {
         let is_even = self.live.standing().voters.is_multiple_of(2);
         let allows =
@@ -180,7 +193,7 @@ impl Prospect {
         })
     }
 
-    /// The members that `recover` will find no data of, by the names that it gives them.
+    /// Returns the members whose data `recover` will not find, named as `recover` names them.
     pub(super) fn without_data(&self) -> BTreeSet<Name> {
         let disks =
             assumed_remains(&self.topology, &self.live, Some(&self.hosts), &[]).survey.disks;
@@ -194,18 +207,19 @@ impl Prospect {
         self.live.members.iter().filter(lacks_data).map(name).collect()
     }
 
-    /// Why the engine refuses a command.
+    /// Returns the planner's reasons to refuse a command, except those that the repairs remove.
     pub(super) fn obstacles(&self, command: &Command) -> Vec<Finding> {
         let mut found = self.ask(|advisor| advisor.obstacles(command));
         found.retain(|obstacle| !self.settled.contains(&obstacle.message));
         found
     }
 
-    /// Adds a help to a finding, or else what stands in the way of its command.
+    /// Plans a hint's command on the projected state, and adds the hint, or the obstacles to it, to a finding.
     pub(super) fn offer(&self, finding: &mut Finding, hint: Hint) {
         self.ask(|advisor| advisor.offer(finding, hint, &self.settled));
     }
 
+    /// Calls `question` with an advisor for the projected state.
     fn ask<T>(&self, question: impl FnOnce(Advisor<'_>) -> T) -> T {
         let Self { topology, live, hosts, damaged, .. } = self;
         let remains = assumed_remains(topology, live, Some(hosts), damaged);
@@ -218,10 +232,12 @@ impl Prospect {
         })
     }
 
+    /// Updates the projection as if the operator had done a fault's manual repairs.
     fn repair(&mut self, place: &Place<'_>, fault: &Fault) {
         if fault.cause == Cause::DamagedData {
             self.damaged.extend(place.site.entry.clone());
         }
+
         let is_own = |entry: &&mut MemberSpec| Some(&entry.name) == place.site.entry.as_ref();
         let moved = place.urls_at_new_address().or_else(|| place.own_urls());
         if fault.cause == Cause::OtherAddress
@@ -235,16 +251,19 @@ impl Prospect {
             (entry.host.listen_peer_urls, entry.host.listen_client_urls) = <_>::default();
             entry.complete(&HostDefaults::default(), &BTreeSet::new());
         }
+
         let is_stopped = fault.has_foreign_data() || fault.cause == Cause::RunByHand;
         if is_stopped {
             self.stop_member(place);
         }
+
         let Some(facts) = self.site(place).and_then(facts_mut) else { return };
         if is_stopped {
             let before = facts.clone();
             facts.readiness.listeners.retain(|listener| !before.is_own(listener));
             (facts.process, facts.supervisor_runs_other_data) = (None, false);
         }
+
         if fault.has_foreign_data() {
             if fault.needs_rename {
                 (facts.data.state, facts.data.owner, facts.data.first_entry) =
@@ -263,6 +282,7 @@ impl Prospect {
         let Some(member) = self.live.members.iter_mut().find(|it| Some(it.id) == id) else {
             return;
         };
+
         self.live.strangers.retain(|url, _| !member.client_urls.contains(url));
         (member.endpoint, member.connected) = (None, false);
         if member.health != Health::Unstarted {
@@ -275,6 +295,7 @@ impl Prospect {
     }
 }
 
+/// Whether both a member's data and its stored URLs were found on the host.
 fn shows_member(facts: &HostFacts) -> bool {
     facts.data.owner.is_some() && facts.stored.as_ref().is_some_and(|it| has_urls(&it.values()))
 }
@@ -288,19 +309,20 @@ fn facts_mut(site: &mut Site) -> Option<&mut HostFacts> {
     if let Seen::Facts(facts) = &mut site.seen { Some(facts) } else { None }
 }
 
-/// The entry of a listed member that the file lacks.
+/// Builds an entry for a member that the file lacks.
 fn new_entry(outage: &Outage<'_>, member: &LiveMember, place: Option<&Place<'_>>) -> MemberSpec {
     let settings = &place.and_then(|place| place.seen?.0.settings()).unwrap_or_default();
     let unpublished = Unpublished { member, listed: &outage.members, settings };
     let published = Some(member.client_urls.clone()).filter(|urls| !urls.is_empty());
     let name = member.name.clone().or_else(|| unpublished.name_on_host());
     let name = name.filter(|name| outage.file.topology.member(name).is_none());
+
     MemberSpec {
         name: name.unwrap_or_else(|| format!("member-{}", member.id).into()),
         peer_urls: unpublished.corrected_peer_urls().unwrap_or_else(|| member.peer_urls.clone()),
         client_urls: (published.or_else(|| unpublished.client_urls_on_host()))
             .unwrap_or_else(|| [unpublished.guessed_client_url()].into_iter().collect()),
-        // A learner that has never started was on its way to a vote.
+        // A learner that has never started was presumably meant to become a voter.
         role: if member.name.is_some() { member.role } else { Role::Voter },
         ..MemberSpec::default()
     }

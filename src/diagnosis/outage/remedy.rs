@@ -1,4 +1,4 @@
-//! Says each fault once, with the least destructive remedy that the engine accepts.
+//! Groups faults into incidents, each with the least destructive remedy that the planner accepts.
 
 mod by_hand;
 mod commands;
@@ -32,7 +32,7 @@ pub(crate) struct Incident {
     pub evidence: Vec<Text>,
 }
 
-/// In the order in which they can be followed.
+/// The kinds of remedy, in the order in which the operator can follow them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Remedy {
@@ -46,7 +46,7 @@ pub(crate) enum Remedy {
     StayDown,
 }
 
-/// How the cluster gets its quorum.
+/// The way in which the cluster regains its quorum.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum WayBack {
     HasQuorum,
@@ -58,13 +58,13 @@ enum WayBack {
 
 pub(super) type Faults<'a> = [(&'a Place<'a>, Fault)];
 
-/// The faults of an outage, and what the engine makes of them.
+/// Plans the remedies for the faults of an outage.
 pub(super) struct Remedies<'a> {
     outage: &'a Outage<'a>,
     all: &'a Faults<'a>,
     prospect: Prospect,
     way_back: WayBack,
-    /// What the file needs before any command.
+    /// The edits that the topology file needs before any command is run.
     edits: Vec<Hint>,
 }
 
@@ -73,6 +73,7 @@ impl<'a> Remedies<'a> {
         let mut prospect = Prospect::new(outage, all);
         let mut edits = prospect.add_entries_of_members(outage);
         edits.extend(prospect.allow_even_voters(outage));
+
         let mut remedies = Self { outage, all, prospect, way_back: WayBack::HasQuorum, edits };
         if !outage.has_quorum() {
             remedies.way_back = remedies.find_way_back();
@@ -80,6 +81,7 @@ impl<'a> Remedies<'a> {
         remedies
     }
 
+    /// Returns one incident, with its hints, for each group of members with the same cause and remedy.
     pub(super) fn incidents(&self) -> Vec<Incident> {
         let incident = |group: Vec<_>| {
             let mut incident = self.described(&group)?;
@@ -96,10 +98,12 @@ impl<'a> Remedies<'a> {
                 self.add_way_back_from_join(&mut incident.finding, &group);
                 self.add_way_to_lost_writes(&mut incident.finding, &group);
             }
+
             let is_unknown = incident.cause == Cause::Unknown;
             incident.finding.help.extend(is_unknown.then(|| HOW_TO_REPORT.into()));
             Some(incident)
         };
+
         let mut all: Vec<_> = self.groups().into_iter().filter_map(incident).collect();
         if !self.outage.is_contested {
             self.move_stops_forward(&mut all);
@@ -119,6 +123,7 @@ impl<'a> Remedies<'a> {
             0,
             "a restore or destroy may still be running elsewhere: ask your team first".into(),
         );
+
         let unread = self.outage.places.iter().filter(|place| place.seen.is_none());
         let hosts: Vec<_> = unread.map(|place| format!("`{}`", place.site.host)).collect();
         if !hosts.is_empty() {
@@ -128,7 +133,7 @@ impl<'a> Remedies<'a> {
         }
     }
 
-    /// The remedies of all faults as one sequence: first the work by hand, and then the commands.
+    /// Sets a finding's hints to the remedies of all faults, as one sequence: the manual work, and then the commands.
     pub(super) fn as_one(&self, mut finding: Finding) -> Finding {
         finding.help = by_hand(self.all);
         for group in self.groups() {
@@ -137,7 +142,7 @@ impl<'a> Remedies<'a> {
         finding
     }
 
-    /// Members with the same cause and remedy, in the order of the remedies.
+    /// Groups the faults by cause and remedy, in the order in which to follow the remedies.
     fn groups(&self) -> Vec<Vec<(&'a Place<'a>, Fault)>> {
         let mut groups = Vec::<Vec<_>>::new();
         let kind = |(place, fault): &(&Place<'_>, Fault)| {
@@ -149,21 +154,27 @@ impl<'a> Remedies<'a> {
                 None => groups.push(vec![one.clone()]),
             }
         }
+
         // The last change of members has the command, which must not depend on a host that may come back.
         let order = |one: &(&Place<'_>, Fault)| (changes(one) && one.0.seen.is_some(), kind(one).0);
         groups.sort_by_key(|group| group.first().map(order));
         groups
     }
 
-    /// The first incident gets the stops of all foreign data, and the end of each `force-new-cluster`. A recovery is refused
-    /// until then, and any `apply` may let a new member join on such a host, which a later stop would hit.
+    /// Moves the hints that stop etcd on foreign data, or delete `force-new-cluster`, to the start of the first
+    /// incident.
+    ///
+    /// A recovery is refused until they are followed. Also, any `apply` may start a new member on such a host, and a
+    /// later stop would hit that member.
     fn move_stops_forward(&self, incidents: &mut [Incident]) {
         let Some((first, others)) = incidents.split_first_mut() else { return };
+
         let foreign: Vec<_> =
             self.all.iter().filter(|(_, it)| it.has_foreign_data()).cloned().collect();
         let mut stops = by_hand(&foreign);
         let unforced = self.outage.places.iter().filter_map(Place::end_of_force);
         stops.extend(unforced.filter(|help| !stops.contains(help)).collect::<Vec<_>>());
+
         first.finding.help.retain(|help| !stops.contains(help));
         first.finding.help.splice(0..0, stops.iter().cloned());
         for other in others {
@@ -171,10 +182,12 @@ impl<'a> Remedies<'a> {
         }
     }
 
+    /// Builds the incident for a group of faults, with merged evidence but without hints.
     fn described(&self, group: &Faults<'_>) -> Option<Incident> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
         let mut finding = Finding::problem(code::MEMBER_DOWN, first.headline(&members));
+
         let mut also = Vec::new();
         for (other, fault) in group {
             let same =
@@ -188,12 +201,14 @@ impl<'a> Remedies<'a> {
                 also.push(other.name.clone());
                 continue;
             }
+
             let new = fault.evidence.iter().filter(|line| !finding.details.contains(line));
             // Members with the same repairs have nearly the same evidence.
             let is_alike = !finding.details.is_empty() && fault.repairs == first.repairs;
             let lines: Vec<_> = new.take(if is_alike { 1 } else { usize::MAX }).cloned().collect();
             finding.details.extend(lines);
         }
+
         let is_data_there =
             !first.runs && group.iter().all(|(place, fault)| has_data(place, fault));
         if !also.is_empty() {
@@ -206,6 +221,7 @@ impl<'a> Remedies<'a> {
                 "{whose} present and has valid IDs and headers (contents not verified)"
             ));
         }
+
         let with_writes = group.iter().filter(|(place, fault)| {
             (fault.has_foreign_data() && self.outage.may_have_own_writes(place))
                 || (fault.cause == Cause::CopiedData && self.outage.may_be_last_copy(place))
@@ -213,6 +229,7 @@ impl<'a> Remedies<'a> {
         let finding = finding.details(with_writes.map(|(place, _)| {
             place.at_host("that data may have acknowledged writes that this cluster lacks")
         }));
+
         let evidence = finding.details.clone();
         Some(Incident {
             members,
@@ -235,7 +252,8 @@ impl<'a> Remedies<'a> {
         }
     }
 
-    /// The engine says whether starts are enough: it refuses those that would elect no leader, or the wrong one.
+    /// Decides whether starts, repairs or only a recovery can restore the quorum. The planner checks the starts: it
+    /// refuses those that would elect no leader, or the wrong one.
     fn find_way_back(&self) -> WayBack {
         let startable: Vec<_> = self.startable().collect();
         let is_of_recovery = |it: &Finding| code::RECOVERY_REFUSALS.contains(&&*it.code);
@@ -243,6 +261,7 @@ impl<'a> Remedies<'a> {
         if !startable.is_empty() && !obstacles().iter().any(is_of_recovery) {
             return WayBack::Starts;
         }
+
         let runs = |place: &&Place<'_>| {
             let fault = self.all.iter().find(|(other, _)| other.site == place.site);
             place.member.as_ref().is_some_and(|member| member.role == Role::Voter)
@@ -273,7 +292,8 @@ fn has_data(place: &Place<'_>, fault: &Fault) -> bool {
     !is_spoilt && !fault.has_foreign_data() && place.seen.is_some_and(is_own)
 }
 
-/// A repair may bring missing data back. Data that was not found is not known to be lost.
+/// Whether the member can serve again on its own data, possibly after a repair. A repair may bring missing data back,
+/// and data whose path was only guessed does not count as lost.
 fn can_come_back(place: &Place<'_>, fault: &Fault) -> bool {
     match fault.cause {
         _ if fault.has_foreign_data() || place.member.is_none() || place.is_unstarted() => false,

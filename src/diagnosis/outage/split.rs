@@ -1,5 +1,6 @@
-//! Members whose data has parted, where the side that would be set aside may have acknowledged writes of its own. Only
-//! the operator can choose, so each side gets the remedies that would apply if it were the cluster.
+//! Reports diverged data, where the side that would be discarded may have acknowledged writes of its own.
+//!
+//! Only the operator can choose, so each side gets the remedies that would apply if it were the cluster.
 
 use super::remedy::{Faults, Remedies, Remedy};
 use super::{Fault, Incident, Outage, Place};
@@ -10,14 +11,15 @@ use crate::diagnosis::listed;
 use crate::evidence::hosts::Site;
 use crate::plan::start_obstacles::Cause;
 
-/// The hosts whose data could work together.
+/// One side of a split: hosts whose data could run together as one cluster.
 struct Side<'a> {
     places: Vec<&'a Place<'a>>,
     is_ours: bool,
 }
 
 impl<'a> Outage<'a> {
-    /// `None`: no member's data has writes that the cluster lacks.
+    /// Returns an incident that asks the operator to choose a side, if a member's data may have writes that the cluster
+    /// lacks.
     pub(super) fn split(&'a self, faults: &Faults<'a>) -> Option<Incident> {
         // Neither a copy nor the data of some other cluster on a spare host can go on as this cluster.
         let was_member = |(place, fault): &&(&Place<'_>, Fault)| {
@@ -27,6 +29,7 @@ impl<'a> Outage<'a> {
                 && (place.member.is_some() || cluster == self.cluster)
         };
         let strangers: Vec<_> = faults.iter().filter(was_member).collect();
+
         let mut sides = Vec::<Side<'a>>::new();
         for (place, _) in &strangers {
             let is_with = |side: &&mut Side<'_>| {
@@ -38,8 +41,10 @@ impl<'a> Outage<'a> {
             }
         }
         sides.retain(|side| side.places.iter().any(|place| self.may_have_own_writes(place)));
+
         let (ours, theirs) = (Side { places: self.own_side(), is_ours: true }, sides.first()?);
         ours.places.first()?;
+
         let members: Vec<_> = sides.iter().flat_map(Side::names).collect();
         let verb = if ours.places.len() == 1 { "lacks" } else { "lack" };
         let message = format!(
@@ -47,6 +52,7 @@ impl<'a> Outage<'a> {
             listed(&members),
             listed(ours.names())
         );
+
         let forced = self.places.iter().filter_map(|place| {
             let file = place.seen?.0.forced_in.as_ref()?;
             Some(place.at_host(&format!("`force-new-cluster` is set in `{file}`")))
@@ -63,6 +69,7 @@ impl<'a> Outage<'a> {
         sides.insert(if is_contained { sides.len() } else { 0 }, ours);
         finding = finding.details(sides.iter().filter_map(Side::revision));
         finding = finding.details(is_contained.then_some(contained));
+
         let count = sides.len();
         for side in &sides {
             let Finding { details, mut help, .. } = self.way_to_keep(side, faults);
@@ -76,9 +83,11 @@ impl<'a> Outage<'a> {
                 let title = Some(format!("to keep the data of {names}{loss}"));
                 *first = Hint { order, title, ..first.hint() }.into();
             }
+
             finding.details.extend(details);
             finding.help.extend(help);
         }
+
         Some(Incident {
             members,
             cause: Cause::Split,
@@ -88,7 +97,7 @@ impl<'a> Outage<'a> {
         })
     }
 
-    /// Whether a host has data apart from the cluster's, with writes that the cluster may lack.
+    /// Whether a host's data has diverged from the cluster's, and may have writes that the cluster lacks.
     pub(super) fn may_have_own_writes(&self, place: &Place<'_>) -> bool {
         let own: Vec<_> = self.own_side().iter().map(|place| place.site).collect();
 
@@ -109,6 +118,7 @@ impl<'a> Outage<'a> {
             && place.site.may_have_own_writes(&own, &self.sites(), &self.members)
     }
 
+    /// Returns the hosts whose data is consistent with the reference host's.
     fn own_side(&self) -> Vec<&Place<'a>> {
         let is_ours = |place: &&Place<'_>| {
             place.site.data().is_some()
@@ -123,7 +133,8 @@ impl<'a> Outage<'a> {
         self.places.iter().map(|place| place.site).collect()
     }
 
-    /// Only the helps of the result count, and the details about what stands in their way.
+    /// Plans the remedies that keep one side's data. The returned finding only carries the hints, and details about
+    /// their obstacles.
     fn way_to_keep(&'a self, side: &Side<'a>, faults: &Faults<'a>) -> Finding {
         let newest = side.sites().into_iter().max_by_key(|it| it.history().map(|it| it.revision));
         let other = newest.filter(|_| !side.is_ours).map(|anchor| self.as_seen_from(anchor));
@@ -131,8 +142,10 @@ impl<'a> Outage<'a> {
         let outage = other.as_ref().unwrap_or(self);
         let mut faults = other_faults.unwrap_or_else(|| faults.to_vec());
         faults.retain(|(_, fault)| !fault.is_vague());
+
         let mut way =
             Remedies::new(outage, &faults).as_one(Finding::problem(code::MEMBER_DOWN, ""));
+
         let id =
             outage.cluster.filter(|id| self.file.topology.cluster.id.is_some_and(|it| it != *id));
         let edit = id.filter(|_| self.file.exists).map(|id| {

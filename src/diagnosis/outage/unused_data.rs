@@ -1,5 +1,7 @@
-//! Members that serve from one directory while another has their ids and other writes, as after a change of `data-dir`
-//! on all hosts. Such a cluster looks healthy, and only the operator knows which data is right.
+//! Reports an unused data directory that has a member's ids but different writes, as after changing `data-dir` on all
+//! hosts.
+//!
+//! Such a cluster looks healthy, and only the operator knows which data is right.
 
 use super::remedy::Remedy;
 use super::{Incident, Outage};
@@ -19,6 +21,7 @@ impl Outage<'_> {
             found.extend(place.seen.iter().flat_map(|it| &it.1.unused_data).map(|it| (place, it)));
         }
         found.retain(|(_, it)| it.has_other_history || current.is_some_and(|at| at < it.revision));
+
         let (source, newest) = found.iter().rev().max_by_key(|(_, data)| data.revision)?;
         let mut members: Vec<_> = found.iter().map(|(place, _)| place.name.clone()).collect();
         members.dedup();
@@ -33,12 +36,14 @@ impl Outage<'_> {
         let restore = Verb::Recover.with([Flag::Backup(COPY.into()), Flag::AllowOutage]);
         let go_back = "to go back to the unused data, and lose every write since the switch";
         let keep = "to keep the data in use, and lose the writes that only the unused data has";
+
         let mut finding = Finding::problem(code::MEMBER_DOWN, message)
             .detail(source.at_host(&used))
             .help(Hint::new("back up the data in use").run(Verb::Backup))
             .help(Hint::new("back up the unused data").run_on_host(copy).at(&host))
             .help(Hint::new(format!("copy `{COPY}` from {host} to this machine")).next())
             .help(Hint::when(go_back).run(restore));
+
         let mut step = Hint::alternative(keep);
         for (place, data) in found {
             let (path, revision) = (&data.path, data.revision);
@@ -51,6 +56,7 @@ impl Outage<'_> {
                 .help(rename.say("rename it").at(format!("`{}`", place.site.host)));
             step = Hint::default().next();
         }
+
         Some(Incident {
             members,
             cause: Cause::UnusedData,

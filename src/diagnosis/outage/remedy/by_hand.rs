@@ -7,7 +7,7 @@ use crate::diagnosis::outage::{Fault, Place};
 use crate::evidence::hosts::Starter;
 use crate::plan::start_obstacles::Cause;
 
-/// Each command names its host.
+/// Returns the hints for the manual work that the faults need, without duplicates. Each command names its host.
 pub(super) fn by_hand(faults: &Faults<'_>) -> Vec<Text> {
     let mut helps = Vec::new();
     for (place, fault) in faults {
@@ -20,10 +20,12 @@ pub(super) fn by_hand(faults: &Faults<'_>) -> Vec<Text> {
     helps
 }
 
+/// Returns the hints to stop etcd on a host with foreign data, and to rename that data if necessary.
 fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
     let Some((facts, last)) = place.seen.filter(|_| fault.has_foreign_data()) else {
         return Vec::new();
     };
+
     let host = &place.site.host;
     let stop = match facts.supervisor.starter() {
         Some(starter @ Starter::Manifest(_)) => {
@@ -33,6 +35,7 @@ fn keep_down(place: &Place<'_>, fault: &Fault) -> Vec<Text> {
         None if last.state.has_ended() => Hint::new("keep etcd stopped").on_host(),
         None => Hint::new("stop etcd").on_host(),
     };
+
     let suffix = match fault.cause {
         Cause::CopiedData => "copied",
         Cause::EmptyData => "empty",

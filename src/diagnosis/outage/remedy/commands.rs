@@ -1,4 +1,5 @@
-//! The edits of the file and the commands of etcdplan that end an incident. Each command goes through the engine.
+//! The file edits and etcdplan commands that resolve an incident. The planner checks the commands before they are
+//! suggested.
 
 use std::slice;
 
@@ -18,7 +19,7 @@ use crate::topology::DataPolicy;
 const BELOW: &str = "the last command below";
 
 impl Remedies<'_> {
-    /// Adds the commands of etcdplan that end an incident.
+    /// Adds hints with the file edits and etcdplan commands that resolve an incident.
     pub(super) fn add_commands(&self, finding: &mut Finding, group: &Faults<'_>) {
         let Some((place, first)) = group.first() else { return };
         let members = &group.iter().collect::<Vec<_>>();
@@ -27,11 +28,13 @@ impl Remedies<'_> {
             || (self.way_back == WayBack::Repairs && self.all.iter().all(|(_, fault)| !fault.runs));
         let once = if is_serving { "" } else { " once the quorum is back" };
         let mut later = self.with_quorum(!can_come_back(place, first));
+
         let is_edited =
             finding.hints().any(|hint| self.edits.iter().any(|edit| edit.words == hint.words));
         for edit in self.edits.iter().filter(|_| !is_edited) {
             then(finding, &later, edit.clone());
         }
+
         match self.way_back {
             _ if first.runs => self.add_restart(finding, group),
             WayBack::Recovery => self.add_recovery(finding, first),
@@ -96,7 +99,8 @@ impl Remedies<'_> {
         }
     }
 
-    /// No member joins beside a dead voter, so one command makes all changes of members. It follows the work for the last.
+    /// Adds the hint for a membership change. No member can join while a voter is dead, so one command makes all
+    /// changes. The last group gets that command, and earlier groups refer to it.
     fn add_change(
         &self,
         finding: &mut Finding,
@@ -107,16 +111,19 @@ impl Remedies<'_> {
         if !self.is_last_change(group) {
             return then(finding, later, Hint::new(format!("{step}, with {BELOW}")));
         }
+
         let mut all: Vec<_> = self.all.iter().filter(|one| changes(one)).collect();
         all.retain(|(it, _)| it.seen.is_some() && it.member.is_some() && !it.is_unstarted());
-        // The earlier incidents have had these entries added.
+        // The hints of earlier incidents have already added these entries.
         for (place, _) in &all {
             later.add_entry(self.outage, place);
         }
+
         then(finding, later, Hint::new(step).run(apply(Flag::Replace, &all)));
     }
 
-    /// Any `apply` lets the entries join that are no members, and needs their hosts for that.
+    /// Returns a hint to power on each unreachable host whose entry is not yet a member. The next `apply` would try to
+    /// add it.
     fn hosts_of_joins(&self) -> impl Iterator<Item = Text> {
         let places = self
             .outage
@@ -133,12 +140,14 @@ impl Remedies<'_> {
         place.entry(self.outage.file.topology).is_some_and(|entry| entry.data == DataPolicy::Copy)
     }
 
+    /// Whether no later group needs a membership change.
     fn is_last_change(&self, group: &Faults<'_>) -> bool {
         let last = self.groups().into_iter().flatten().rfind(changes);
         last.is_none_or(|(last, _)| group.iter().any(|(place, _)| place.site == last.site))
     }
 
-    /// A member that was added with `http` among peers that have `https`, and that the file does not correct.
+    /// Whether an unstarted member would join with an `http` peer URL, although its peers use `https`. The URL in the
+    /// file takes precedence.
     fn would_join_without_tls(&self, place: &Place<'_>) -> bool {
         let in_file = place.entry(self.outage.file.topology).map(|entry| &entry.peer_urls);
         let urls = in_file.or(place.member.as_ref().map(|member| &member.peer_urls));
@@ -146,7 +155,8 @@ impl Remedies<'_> {
         is_plain && place.is_unstarted() && self.prospect.live.has_tls_peers()
     }
 
-    /// The repair may be all that a running member needs, so a restart that is refused is no obstacle.
+    /// Adds a hint to restart running members whose fault may need it. A restart that the planner refuses is left out
+    /// silently, because the repair may be enough.
     fn add_restart(&self, finding: &mut Finding, group: &Faults<'_>) {
         let restart = apply(Flag::Restart, &group.iter().collect::<Vec<_>>());
         let help = match self.way_back {
@@ -164,28 +174,32 @@ impl Remedies<'_> {
                 "run this command again; if nothing has changed, restart etcd on each host",
             ),
         };
+
         if help.command().is_none_or(|restart| self.prospect.obstacles(restart).is_empty()) {
             then(finding, &self.prospect, help);
         }
     }
 
-    /// Too few members would wait for a quorum for ever, so one command starts all that can be started.
+    /// Adds a hint to start enough members in one command. Too few members would wait for a quorum forever.
     fn add_starts(&self, finding: &mut Finding, first: &Fault) {
         let help = |members: &[_]| {
             Hint::new(format!("start {}", self.them(members))).run(apply(Flag::Restart, members))
         };
         let (ready, unrepaired): (Vec<_>, Vec<_>) =
             self.startable().partition(|(_, it)| it.repairs.is_empty());
+
         let starts =
             |command: &Command| command.flags.iter().any(|it| matches!(it, Flag::Restart(_)));
         if finding.hints().any(|hint| hint.command().is_some_and(starts)) {
             return;
         }
+
         if first.repairs.is_empty()
             && self.prospect.obstacles(&apply(Flag::Restart, &ready)).is_empty()
         {
             return then(finding, &self.prospect, help(&ready));
         }
+
         let is_told = |one: &(&Place<'_>, Fault)| {
             by_hand(slice::from_ref(one)).iter().all(|help| finding.help.contains(help))
         };
@@ -200,6 +214,7 @@ impl Remedies<'_> {
         if finding.hints().any(|hint| hint.runs(Verb::Recover)) {
             return;
         }
+
         if self.prospect.obstacles(&Verb::Recover.into()).is_empty()
             && first.cause != Cause::UnseenHost
         {
@@ -209,6 +224,7 @@ impl Remedies<'_> {
                 Hint::new("plan the recovery").run(Verb::Recover),
             );
         }
+
         let command = Verb::Recover.with(self.prospect.without_data().iter().map(Flag::lost));
         let unseen = self.all.iter().filter(|(_, fault)| fault.cause == Cause::UnseenHost);
         let unseen: Vec<_> = unseen.map(|(place, _)| &place.name).collect();
@@ -216,12 +232,13 @@ impl Remedies<'_> {
             let hint = Hint::new("plan the recovery, without the members whose data was not found");
             return then(finding, &self.prospect, hint.run(command));
         }
+
         finding.help.push(format!("power the host of {} on, if you can", listed(&unseen)).into());
         let hint = Hint::when(format!("only if you have lost {} permanently", them(&unseen)));
         self.prospect.offer(finding, hint.say("plan a recovery").run(command));
     }
 
-    /// A member that was added by mistake can leave without a trace.
+    /// Offers to cancel an unfinished join, because a member that was added by mistake can be removed without loss.
     pub(super) fn add_way_back_from_join(&self, finding: &mut Finding, group: &Faults<'_>) {
         let is_new = |(place, fault): &(&Place<'_>, Fault)| {
             place.seen.is_some()
@@ -233,7 +250,8 @@ impl Remedies<'_> {
         }
     }
 
-    /// This data cannot run as the cluster, so only a restore keeps the writes that it alone has.
+    /// Offers a salvage and a restore if a host's data may have writes that no other host has. That data cannot run as
+    /// the cluster, so only a restore keeps them.
     pub(super) fn add_way_to_lost_writes(&self, finding: &mut Finding, group: &Faults<'_>) {
         let with_writes = group.iter().filter(|(place, fault)| match fault.cause {
             Cause::CopiedData => self.outage.may_be_last_copy(place),
@@ -247,6 +265,7 @@ impl Remedies<'_> {
         let newest =
             with_writes.map(|(place, _)| place.site).max_by_key(|site| site.history()?.revision);
         let Some((site, data)) = newest.and_then(|site| Some((site, site.data()?))) else { return };
+
         let salvage = shell_words::join(["etcdplan", "salvage", &data.path, "-o", "kept.db"]);
         finding.help.extend(
             [
@@ -264,7 +283,8 @@ impl Remedies<'_> {
         );
     }
 
-    /// `lead` begins the first of its helps. A host that was meant instead joins in the same plan.
+    /// Adds the hints that remove a group's members, with `lead` introducing the first. A host that waits to be added
+    /// instead joins in the same plan.
     fn add_removal(&self, finding: &mut Finding, group: &Faults<'_>, lead: Hint) {
         let (mut later, mut steps) =
             (self.with_quorum(true), Finding { help: Vec::new(), ..finding.clone() });
@@ -277,21 +297,25 @@ impl Remedies<'_> {
                 Hint::new(format!("take {} out of `members`", listed(names))).edits_file(),
             );
         }
+
         let meant: Vec<_> = self.outage.waiting_to_be_added().map(|(place, _)| place).collect();
         self.add_entries(&mut steps, &mut later, meant.iter().copied());
         let joins = (!meant.is_empty())
             .then(|| format!(", and let {} join", listed(meant.iter().map(|it| &it.name))));
         let step = format!("remove {} from the cluster{}", them(group), joins.unwrap_or_default());
         self.add_change(&mut steps, &mut later, group, &step);
+
         if let Some(first) = steps.help.first_mut() {
             let mut hint = first.hint();
             hint.conditions.splice(0..0, lead.conditions);
             *first = Hint { order: lead.order, title: lead.title, ..hint }.into();
         }
+
         finding.details = steps.details;
         finding.help.extend(steps.help);
     }
 
+    /// Adds the hints that give these hosts' members an entry in the file, and makes the same edits in `later`.
     fn add_entries<'p>(
         &self,
         finding: &mut Finding,
@@ -306,7 +330,7 @@ impl Remedies<'_> {
         }
     }
 
-    /// A remedy names the members that a step is for, unless it is for all that are down.
+    /// Returns the members' names for a hint, or "it" or "them" if they are all the members with a fault.
     fn them(&self, members: &[&(&Place<'_>, Fault)]) -> String {
         if members.len() == self.all.len() {
             return them(members).to_owned();
@@ -314,7 +338,8 @@ impl Remedies<'_> {
         listed(members.iter().map(|(place, _)| &place.name))
     }
 
-    /// The cluster once it has a quorum and, if `is_last`, once the other members are started and the hosts are back.
+    /// Projects the cluster with a quorum. If `is_last`, also assumes that the stopped members and unreachable hosts
+    /// are back.
     fn with_quorum(&self, is_last: bool) -> Prospect {
         let returns = |(place, fault): &(&Place<'_>, Fault)| {
             is_last && !fault.runs && (can_come_back(place, fault) || place.seen.is_none())
@@ -322,6 +347,7 @@ impl Remedies<'_> {
         if self.way_back == WayBack::HasQuorum && !self.all.iter().any(returns) {
             return self.prospect.clone();
         }
+
         let is_back = |one: &&(&Place<'_>, Fault)| one.1.runs || returns(one);
         let lost = self.all.iter().filter(|one| !is_back(one));
         let lost: Vec<_> = lost.filter_map(|(place, _)| Some(place.member.as_ref()?.id)).collect();
@@ -329,12 +355,13 @@ impl Remedies<'_> {
     }
 }
 
-/// Adds the next step of a remedy, through the engine.
+/// Appends a hint as the next step of a remedy, after the planner has checked its command.
 fn then(finding: &mut Finding, prospect: &Prospect, hint: Hint) {
     let hint = if finding.help.is_empty() { hint } else { hint.next() };
     prospect.offer(finding, hint);
 }
 
+/// Builds an `apply` command with `flag` for each of the faults' members.
 pub(super) fn apply(flag: fn(Members) -> Flag, faults: &[&(&Place<'_>, Fault)]) -> Command {
     Verb::Apply.with(faults.iter().map(|(place, _)| flag(Members::named([&place.name]))))
 }
