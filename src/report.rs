@@ -69,7 +69,7 @@ pub use steps::title;
 pub use text::text;
 pub(crate) use view::{Format1View, GraphStep, PlanView, Planned, of_file};
 
-// The path of earlier releases.
+// Re-exported at the path that earlier releases had.
 pub use crate::compat::reporting::report;
 
 /// The content of a report, independent of the output format.
@@ -92,13 +92,13 @@ pub struct Report {
 /// A table with a title.
 #[derive(Clone, Debug)]
 pub struct Section {
-    /// Its heading.
+    /// The table's heading.
     pub title: &'static str,
-    /// The lowest level of detail that shows it.
+    /// The lowest level of detail at which the table is shown.
     pub depth: Depth,
-    /// Its columns.
+    /// The columns, from left to right.
     pub columns: Vec<Column>,
-    /// Its rows, with a cell for every column.
+    /// The rows, each with a cell for every column.
     pub rows: Vec<Row>,
 }
 
@@ -111,21 +111,21 @@ pub enum Depth {
     Verbose,
 }
 
-/// Who reads a report.
+/// The audience of a report, which determines the advice that it can give.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reader {
-    /// Has a command line.
+    /// Someone at a command line, who can pass flags and run commands.
     Operator,
-    /// Reads a pull request, and can only change files.
+    /// Someone who reads a pull request, and can only change files.
     Reviewer,
 }
 
 /// A column of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Column {
-    /// Aligned left.
+    /// A left-aligned column, with its heading.
     Text(&'static str),
-    /// Aligned right.
+    /// A right-aligned column, with its heading.
     Number(&'static str),
 }
 
@@ -134,10 +134,10 @@ pub enum Column {
 pub struct Row {
     /// Whether the row's item is added, changed or removed.
     pub sign: Sign,
-    /// Its cells.
+    /// The cells, in column order.
     pub cells: Vec<Cell>,
-    /// The cluster's standing at this row, shown as three numbers or as part of a chart. If other rows have one, a
-    /// row without it is a remark on the row above, in its last cell.
+    /// The voter counts at this row, shown as three numbers or as part of a chart. If other rows have them, a row
+    /// without them is a remark on the row above, with the text in its last cell.
     pub standing: Option<Standing>,
     /// Explanations, such as why a step is needed and why it comes at this position.
     pub reasons: Vec<Text>,
@@ -146,9 +146,9 @@ pub struct Row {
 /// A cell of a table.
 #[derive(Clone, Debug)]
 pub struct Cell {
-    /// Its content.
+    /// The cell's content.
     pub text: Text,
-    /// Whether it is highlighted as a problem.
+    /// Whether the cell is highlighted as a problem.
     pub is_alarming: bool,
 }
 
@@ -172,7 +172,7 @@ impl Report {
 }
 
 impl Section {
-    /// A table whose columns of numbers follow those of text.
+    /// Builds a table with the text columns first, and then the numeric columns.
     fn table(
         title: &'static str,
         texts: &[&'static str],
@@ -184,7 +184,7 @@ impl Section {
         Self { title, depth: Depth::Normal, columns, rows: rows.into_iter().collect() }
     }
 
-    /// The lines of a diff, if there are any.
+    /// Builds a one-column section from the lines of a diff. Returns `None` if there are none.
     fn diff(title: &'static str, lines: impl IntoIterator<Item = Row>) -> Option<Self> {
         Self::table(title, &[""], &[], lines).unless_empty()
     }
@@ -198,17 +198,17 @@ impl Section {
         self.rows.iter().any(|row| row.sign != Sign::Same)
     }
 
-    /// Whether a comment or a page shows only its title at first. A diff is never folded.
+    /// Whether Markdown and HTML show the section collapsed. A diff is never collapsed.
     fn is_folded(&self) -> bool {
         self.depth == Depth::Verbose && !self.is_signed()
     }
 
-    /// Whether it has numbers to compare.
+    /// Whether the table has a numeric column.
     fn has_numbers(&self) -> bool {
         self.columns.iter().any(|column| matches!(column, Column::Number(_)))
     }
 
-    /// A copy without the remarks, and the remarks on each row of that copy.
+    /// Returns a copy without the remark rows, and the remarks that belong to each remaining row.
     fn split_remarks(&self) -> (Self, Vec<Vec<Text>>) {
         let has_standings = self.rows.iter().any(|row| row.standing.is_some());
         let (mut rows, mut remarks) = (Vec::new(), Vec::<Vec<_>>::new());
@@ -222,15 +222,17 @@ impl Section {
                 remarks.push(Vec::new());
             }
         }
+
         (Self { rows, ..self.clone() }, remarks)
     }
 
-    /// A copy with the standing as three numeric columns, for formats without a chart.
+    /// Returns a copy with each row's voter counts as three numeric columns, for formats without a chart.
     fn in_numbers(&self) -> Self {
         let mut section = self.clone();
         if section.rows.iter().any(|row| row.standing.is_some()) {
             section.columns.extend(["voters", "quorum", "can lose"].map(Column::Number));
         }
+
         for row in &mut section.rows {
             row.cells.extend(row.standing.into_iter().flat_map(|standing| {
                 let Standing { voters, healthy } = standing;
@@ -245,7 +247,7 @@ impl Section {
 }
 
 impl Row {
-    /// A row of cells.
+    /// Builds a row from its cells, without voter counts or reasons.
     pub fn new<T: Into<Cell>>(sign: Sign, cells: impl IntoIterator<Item = T>) -> Self {
         let cells = cells.into_iter().map(Into::into).collect();
         Self { sign, cells, standing: None, reasons: Vec::new() }
@@ -281,7 +283,7 @@ impl Sign {
         }
     }
 
-    /// Its class in the style sheet.
+    /// Returns the sign's CSS class.
     const fn class(self) -> &'static str {
         match self {
             Self::Same => "same",
@@ -292,7 +294,7 @@ impl Sign {
     }
 }
 
-/// How many more voters may fail.
+/// Returns the cell that shows how many more voters may fail.
 fn can_lose(standing: Standing) -> Cell {
     spare_voters(standing.can_lose())
 }
@@ -330,6 +332,7 @@ fn is_same_block(line: &Text, next: &Text) -> bool {
     line.as_verbatim().is_some() && next.as_verbatim().is_some()
 }
 
+/// Returns a finding's locations and details as lines.
 fn evidence(finding: &Finding) -> impl Iterator<Item = Text> {
     let places = finding.at.iter().map(|at| {
         let place = format!("{}:{}:{}", at.file, at.line, at.column);
@@ -338,7 +341,7 @@ fn evidence(finding: &Finding) -> impl Iterator<Item = Text> {
     places.chain(finding.details.iter().cloned())
 }
 
-/// `1 step`, `2 steps`
+/// Formats a count with its noun: `1 step`, `2 steps`.
 pub(crate) fn counted(count: impl Display, what: &str) -> String {
     let count = count.to_string();
     let plural = if count == "1" { "" } else { "s" };

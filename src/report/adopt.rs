@@ -22,8 +22,10 @@ use crate::topology::{Connect, SshAccess};
 pub(crate) use hosts::Reached;
 use settings::HostEnv;
 
-/// Writes a live cluster as a topology file, with the driver `ssh` if the hosts were reached. `name` is the
-/// cluster's display name. `record` is absent if the settings that the members were last given could not be read.
+/// Renders a live cluster as a topology file, and returns the text with any warnings.
+///
+/// The file uses the `ssh` driver if the hosts were reached. `name` is the cluster's display name. `record` is `None`
+/// if the settings that the members were last given could not be read.
 pub(crate) fn topology_file(
     live: &Observation,
     record: Option<&GivenSettings>,
@@ -39,16 +41,19 @@ pub(crate) fn topology_file(
     file.line("apiVersion: etcdplan/v1");
     file.cluster(live, name);
     file.connect(connect, &route.access);
+
     let unseen = Sites::default();
     let hosts = reached.map_or(&unseen, |reached| reached.hosts);
     let recorded = record.map(|record| HostEnv::recorded(record, live, hosts));
     let recorded = recorded.and_then(|it| it.map_err(|why| file.warnings.push(why)).ok());
     let (syncs_settings, recorded) = (recorded.is_some(), recorded.unwrap_or_default());
+
     if let Some(reached) = reached {
         file.driver(reached.ssh);
     } else {
         file.line("# driver: { kind: ssh }           # default: apply prints a script for each step on a machine");
     }
+
     let refreshes =
         syncs_settings && reached.is_some() && hosts.0.iter().all(|site| site.facts().is_ok());
     let offered = if refreshes {
@@ -58,6 +63,7 @@ pub(crate) fn topology_file(
     };
     file.shared_host(hosts, &recorded, &offered);
     file.policy(live, syncs_settings, refreshes);
+
     if let Some(stored) = &route.stored {
         let source =
             format!("no member answers, so the list of members is from {}", stored.source());
@@ -65,6 +71,7 @@ pub(crate) fn topology_file(
         let doubt = "it may be stale; `recover` compares it with every disk, and asks every member that one lists";
         file.warnings.push(Finding::warning("W0602", source).detail(doubt));
     }
+
     file.line("members:");
     let mut members = live.members.clone();
     for member in members.iter_mut().filter(|member| member.is_impersonated(&live.members)) {
@@ -77,16 +84,18 @@ pub(crate) fn topology_file(
         file.member(Unpublished { member, listed: &members, settings });
         file.host(member, route, hosts, &recorded, &offered);
     }
+
     (file.text, file.warnings)
 }
 
+/// The topology file being written, with the names and URLs that it already uses.
 #[derive(Default)]
 struct File {
     text: String,
     warnings: Vec<Finding>,
     names: BTreeSet<Name>,
     urls: BTreeSet<Url>,
-    /// Client URLs that several members may have.
+    /// The client URLs that several members may share.
     services: BTreeSet<Url>,
 }
 
@@ -115,7 +124,8 @@ impl File {
         }
     }
 
-    /// How the cluster was reached, so that the file alone is enough the next time.
+    /// Writes the `connect` section with the options that reached the cluster, so that later commands need only the
+    /// file.
     fn connect(&mut self, connect: &Connect, access: &SshAccess) {
         let files = [
             ("caFile", &connect.ca_file),
@@ -124,12 +134,14 @@ impl File {
             ("user", &connect.user),
             ("passwordFile", &connect.password_file),
         ];
+
         if access.is_needed()
             || !connect.endpoints.is_empty()
             || files.iter().any(|(_, value)| value.is_some())
         {
             self.line("connect:");
         }
+
         if access.tunnels {
             self.line(
                 "  via: ssh                        # reaches each member through ssh to its host",
@@ -173,6 +185,7 @@ impl File {
         }
     }
 
+    /// Writes a member's entry, with a comment and a warning if any value is guessed.
     fn member(&mut self, unpublished: Unpublished<'_>) {
         let member = unpublished.member;
         let on_host = unpublished.client_urls_on_host().filter(|_| member.client_urls.is_empty());
@@ -181,6 +194,7 @@ impl File {
         let peers = self.own(corrected.as_ref().unwrap_or(&member.peer_urls));
         let known_name = member.name.clone().or_else(|| unpublished.name_on_host());
         let name = self.name(member.id, known_name.as_ref());
+
         let mut guesses = Vec::new();
         if Some(&name) != known_name.as_ref() {
             guesses.push(match &known_name {
@@ -193,6 +207,7 @@ impl File {
             guesses
                 .push(format!("it was added at `{}`, which is its client port", member.peer_urls));
         }
+
         let mut clients = clients.to_vec();
         if clients.is_empty() {
             guesses.push("it advertises no client URL that others can use".to_owned());
@@ -204,6 +219,7 @@ impl File {
         }
         let sockets = member.client_urls.iter().filter(|url| url.is_socket()).cloned();
         let clients: Urls = clients.into_iter().chain(sockets).collect();
+
         if !guesses.is_empty() {
             let message = format!("the entry of member {} contains guessed values", member.id);
             let help = "correct the entry, and review the plan before you apply it";
@@ -213,6 +229,7 @@ impl File {
             }
             self.comment("  ", help);
         }
+
         self.line(&format!("  - name: {}", scalar(&name)));
         self.line(&format!("    peerURLs: {}", list(&peers)));
         self.line(&format!("    clientURLs: {}", list(&clients)));
@@ -225,7 +242,7 @@ impl File {
         }
     }
 
-    /// The member's name if it is valid and unique, otherwise `member-ID`.
+    /// Reserves and returns a name for the entry: the member's own if it is valid and unique, otherwise `member-ID`.
     fn name(&mut self, id: MemberId, known: Option<&Name>) -> Name {
         let own = known.cloned().filter(|name| name.problem().is_none());
         let own = own.filter(|name| !self.names.contains(name));
@@ -234,7 +251,8 @@ impl File {
         name
     }
 
-    /// The URLs that the file can list: valid, not wildcards, and not used twice, except for services.
+    /// Reserves and returns the URLs that an entry can list: valid, not wildcards, and either unused or a shared
+    /// service.
     fn own(&mut self, urls: &Urls) -> Urls {
         let is_usable = |url: &Url| Url::parse(url.as_str()).is_ok() && !url.is_wildcard();
         urls.iter()

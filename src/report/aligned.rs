@@ -1,4 +1,4 @@
-//! A table as lines of text, with its columns aligned.
+//! Renders a table as lines of text with aligned columns.
 
 use std::iter;
 
@@ -23,11 +23,13 @@ pub(super) fn aligned(
     });
     let headings = Row::new(Sign::Same, headings);
     let rows: Vec<&Row> = iter::once(&headings).chain(&section.rows).collect();
+
     let texts =
         rows.iter().map(|row| row.cells.iter().map(|cell| vec![bare(&cell.text)]).collect());
     let texts: Vec<Texts> = texts.collect();
     let limits = narrowed(&texts, &section.columns, room);
     let texts: Vec<Texts> = texts.into_iter().map(|row| wrapped(row, &limits)).collect();
+
     let widths = widths(&texts);
     let rows = rows.into_iter().zip(&texts);
     rows.map(|(row, texts)| lines(row, texts, &section.columns, &widths, &paint)).collect()
@@ -47,7 +49,8 @@ fn widths(rows: &[Texts]) -> Vec<usize> {
     widths
 }
 
-/// Shrinks the widest columns of text to fit. Words are never split, because operators copy names and addresses.
+/// Returns column widths that fit `room` if possible, by narrowing the widest text columns. Words are never split,
+/// because operators copy names and addresses.
 fn narrowed(rows: &[Texts], columns: &[Column], room: usize) -> Vec<usize> {
     let words = |(cell, column): (&Vec<String>, &Column)| match column {
         Column::Text(_) => cell.join(" ").split(' ').map(Into::into).collect(),
@@ -55,6 +58,7 @@ fn narrowed(rows: &[Texts], columns: &[Column], room: usize) -> Vec<usize> {
     };
     let words = rows.iter().map(|row| row.iter().zip(columns).map(words).collect());
     let (mut widths, least) = (widths(rows), widths(&words.collect::<Vec<Texts>>()));
+
     let excess = widths.iter().map(|width| width + 2).sum::<usize>().saturating_sub(room);
     for _ in 0..excess {
         let columns = widths.iter_mut().zip(&least).filter(|(width, least)| **width > **least);
@@ -108,7 +112,7 @@ fn ink(row: &Row, cell: &Cell, column: Column) -> Ink {
     }
 }
 
-/// The colours of `git diff`.
+/// Returns the color for a sign, following `git diff`.
 pub(super) fn colour(sign: Sign) -> Ink {
     match sign {
         Sign::Same => Ink::new(),

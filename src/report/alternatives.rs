@@ -1,6 +1,7 @@
-//! What `apply` may do instead of a step, or before it, if the cluster is not as the plan expects.
+//! Describes the actions that `apply` may take instead of a step, or before it, if the cluster is not as the plan
+//! expects.
 //!
-//! All of it follows from the steps, so a plan stores none of it.
+//! They are derived from the steps, so a plan does not store them.
 
 use crate::cluster::member::Role;
 use crate::cluster::op::Op;
@@ -10,15 +11,16 @@ use crate::plan::purpose::Purpose;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Alternative {
-    /// `safety/next_leader.rs`
+    /// Moves leadership first, if the member has become the leader. See `safety/next_leader.rs`.
     MoveLeader,
-    /// The same, while members hold different data.
+    /// Like `MoveLeader`, but also if the leader's data has diverged.
     MoveLeaderToTrusted,
-    /// `Run::action_for`
+    /// Starts the member on its old host if copying its data fails. See `Run::action_for`.
     UndoMove,
-    /// `Prepared::keeps_data_of`
+    /// Renames the data instead of deleting it, if it cannot be verified. See `Prepared::keeps_data_of`.
     RenameData,
-    /// `plan/wipe_or_keep_data.rs`
+    /// Renames data that is known to be unverifiable, unless the host is short of space. See
+    /// `plan/wipe_or_keep_data.rs`.
     RenameUnseenData,
 }
 
@@ -36,6 +38,7 @@ pub(super) fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
             if plan.requires().divergence.is_some() {
                 return Some(Alternative::MoveLeaderToTrusted);
             }
+
             // Even a voter that is down now may be back by then, and lead.
             let member = plan.stages.get(step.id - 1)?.members.get(&step.action.member)?;
             let is_shown = plan.steps.iter().take(step.id).any(|before| {
@@ -48,7 +51,8 @@ pub(super) fn of_step(plan: &Document, step: &Step) -> Option<Alternative> {
     }
 }
 
-/// A member may return, or a step may repair a link, so that the quorum is back sooner than the plan assumes.
+/// Whether the cluster may have a quorum before a step. It can be back sooner than planned, if a member returns or a
+/// step repairs a link.
 fn may_have_quorum(plan: &Document, step: &Step) -> bool {
     let keeps_cluster = plan.purpose() != Purpose::Destroy
         && !plan.steps.iter().any(|step| step.op().replaces_cluster());

@@ -21,13 +21,15 @@ pub(super) fn cells(rows: &[Row]) -> Vec<Markup> {
     before.zip(&standings).map(|(before, now)| cell(*before, *now, places)).collect()
 }
 
-/// All lengths are in `em` and percent: the style sheet chooses the size of a dot, the table the height.
+/// Draws one row of the chart. All lengths are in `em` or percent, so the style sheet sets the dot size, and the table
+/// sets the height.
 fn cell(before: Standing, now: Standing, places: usize) -> Markup {
     let Standing { voters, healthy } = now;
     let quorum = now.quorum();
     let (from, to) = (quorum.min(healthy), quorum.max(healthy));
     let room = if now.has_quorum() { "spare" } else { "missing" };
     let line = if now.can_lose() < 1 { "quorum tight" } else { "quorum" };
+
     html! {
         td.standing {
             svg.room width=(em(places)) height="1" aria-hidden="true" {}

@@ -1,4 +1,4 @@
-//! Where clients reach the cluster: applications and kube-apiservers keep lists of their own.
+//! Finds the client URLs that a plan changes. Applications and kube-apiservers keep their own endpoint lists.
 
 use crate::base::url::{Url, Urls};
 use crate::cluster::op::Op;
@@ -18,6 +18,7 @@ impl Plan {
             self.topology.members.iter().find(|wanted| wanted.peer_urls == live.peer_urls)
         });
         let now = now.chain(stay.flat_map(|wanted| &wanted.client_urls));
+
         let then = self.topology.members.iter().flat_map(|wanted| &wanted.client_urls);
         let (now, then): (Vec<&Url>, Vec<&Url>) = (now.collect(), then.collect());
         let without = |urls: &[&Url], others: &[&Url]| -> Urls {
@@ -26,8 +27,10 @@ impl Plan {
         (without(&then, &now), without(&now, &then))
     }
 
-    /// The last step before a client URL goes away. `apply --until STEP` stops there, so that clients can be
-    /// reconfigured. `None`: the first step already removes a URL, or no step does.
+    /// Returns the number of the last step before a client URL goes away.
+    ///
+    /// `apply --until STEP` stops there, so that clients can be reconfigured. Returns `None` if the first step already
+    /// removes a URL, or if no step does.
     pub fn last_step_before_departure(&self) -> Option<usize> {
         let (_, leave) = self.endpoints();
         let first = self.steps.iter().find(|step| {

@@ -4,10 +4,10 @@ use serde_json::{Value, json};
 
 use crate::base::finding::{Finding, Location, Severity};
 
-/// The `formatVersion` of what `status` and `backup` print. Fields are only ever added.
+/// The `formatVersion` in the JSON of commands such as `status` and `backup`. Fields are only ever added.
 pub(crate) const OUTPUT_VERSION: &str = "1.0";
 
-/// The value of a field `diagnostics`.
+/// Converts findings to the JSON array of the `diagnostics` field.
 pub(crate) fn diagnostics(findings: &[Finding]) -> Value {
     findings.iter().map(diagnostic).collect()
 }
@@ -18,6 +18,7 @@ fn diagnostic(finding: &Finding) -> Value {
         let (start, end) = (position(at), position(&end));
         json!({ "file": at.file, "label": finding.message, "start": start, "end": end })
     };
+
     json!({
         "severity": if finding.severity == Severity::Warning { "warning" } else { "error" },
         "code": finding.code,

@@ -1,4 +1,4 @@
-//! What `doctor` prints: the findings first, then the measurements, then what could not be measured.
+//! The output of `doctor`: the findings, then the measurements, then what could not be measured.
 
 mod page;
 mod tables;
@@ -28,13 +28,14 @@ use crate::report::{Depth, OUTPUT_VERSION, Status, code, counted};
 use crate::safety::known_bugs_of;
 use crate::topology::Topology;
 
-/// After this many lines, the first one has left a small terminal.
+/// The height of a small terminal, in lines. Longer output repeats its headline at the end.
 const SCREEN: usize = 40;
 
-/// With the line that names the certificate, one incident takes at most 15 lines.
+/// The length, in lines, above which an outage report omits unrelated notes. The line that names the certificate brings
+/// the total to 15.
 const OUTAGE_LINES: usize = 14;
 
-/// An examination with its verdicts. Every format and the exit code follow from this.
+/// The result of `doctor`: measurements and findings. Every output format and the exit code are derived from it.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Checkup {
@@ -45,41 +46,43 @@ pub(crate) struct Checkup {
     #[serde(rename = "clusterID")]
     cluster_id: Option<ClusterId>,
     observed_at: String,
-    /// What needs action, the worst first.
+    /// The problems that need action, worst first.
     pub findings: Vec<Finding>,
-    /// What is worth knowing.
+    /// The notes, which need no action.
     pub warnings: Vec<Finding>,
 
-    /// Why members are down. Each has its finding above.
+    /// The incidents that explain why members are down. Each also has an entry in `findings`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     causes: Vec<Incident>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hosts: Option<HostEvidence>,
-    /// Absent for a backup, and if no member answers.
+    /// The voter counts, or `None` for a backup and if no member answers.
     #[serde(skip)]
     standing: Option<Standing>,
-    /// Why no member answers.
+    /// The connection errors, if no member answers.
     #[serde(skip)]
     pub unanswered: Option<Vec<Finding>>,
     #[serde(flatten)]
     seen: Examination,
 }
 
-/// The page for measurements alone, without what `status` adds.
+/// Diagnoses an examination and renders it as an HTML page, without the findings of `status`.
 pub fn checkup_page(name: &str, time: &str, seen: Examination) -> String {
     Checkup::new(name, time, diagnose(&seen), seen).html()
 }
 
-/// The same as text, without `-v`.
+/// Diagnoses an examination and renders it as non-verbose text, without the findings of `status`.
 pub fn checkup_text(name: &str, time: &str, seen: Examination) -> String {
     Checkup::new(name, time, diagnose(&seen), seen).text(Depth::Normal)
 }
 
-/// What one observation shows, if a member does not serve. It advises nothing: a member without an answer may only be slow.
+/// Returns a preliminary summary of one observation, or `None` if all members are healthy. It gives no advice, because
+/// a member that has not answered may only be slow.
 pub(crate) fn first_verdict(live: &Observation) -> Option<Text> {
     let standing @ Standing { voters, healthy } = live.standing();
     let answering = live.voters().filter(|voter| voter.endpoint.is_some()).count();
     let may_elect = !standing.has_quorum() && answering >= standing.quorum();
+
     let mut states = BTreeSet::new();
     for member in &live.members {
         states.extend(match member.health {
@@ -90,6 +93,7 @@ pub(crate) fn first_verdict(live: &Observation) -> Option<Text> {
             _ => Some(format!("{member} is not healthy. ")),
         });
     }
+
     let quorum = if may_elect {
         format!("{answering} of {voters} voters answer, but serve no reads yet")
     } else if states.is_empty() {
@@ -102,7 +106,10 @@ pub(crate) fn first_verdict(live: &Observation) -> Option<Text> {
 }
 
 impl Checkup {
-    /// All that `status` reports needs action, too. The speed of the members whose trouble is `explained` is not judged.
+    /// Combines a live cluster's status with the diagnosis of its measurements.
+    ///
+    /// Everything that `status` reports needs action, except a difference from the file. The measurements of the
+    /// `explained` members are ignored, because their fault is already known.
     pub(crate) fn of_cluster(
         name: Option<&str>,
         status: &Status,
@@ -114,6 +121,7 @@ impl Checkup {
         let versions: BTreeSet<_> =
             live.members.iter().filter_map(|member| member.version).collect();
         let mut findings: Vec<_> = by_cause(live, &status.findings).iter().map(as_error).collect();
+
         let bugs_of = |version| known_bugs_of(version, live.standing().voters);
         let (urgent_bugs, bugs): (Vec<_>, Vec<_>) =
             versions.into_iter().filter_map(bugs_of).partition(needs_action);
@@ -121,9 +129,11 @@ impl Checkup {
             status.warnings.iter().partition(|it| it.code == code::OTHER_MEMBERS);
         findings.extend(urgent_bugs.into_iter().chain(warnings.into_iter().map(as_error)));
         findings.extend(notes.into_iter().cloned());
+
         let mut judged = seen.clone();
         judged.members.retain(|member| !explained.contains(&member.id));
         findings.extend(diagnose(&judged).into_iter().chain(bugs));
+
         let subject = name.map_or_else(|| live.cluster_id.to_string(), str::to_owned);
         Self {
             cluster_id: Some(live.cluster_id),
@@ -133,7 +143,7 @@ impl Checkup {
         }
     }
 
-    /// For a cluster of which only the hosts can be seen.
+    /// Builds the result from the hosts alone, for a cluster in which no member answers.
     pub(crate) fn of_hosts(
         name: &str,
         why: Vec<Finding>,
@@ -147,18 +157,20 @@ impl Checkup {
             .with_hosts(evidence, verdict)
     }
 
-    /// The causes of an outage come first.
+    /// Adds the diagnosis of the hosts, and moves the causes of an outage to the front.
     pub(crate) fn with_hosts(mut self, evidence: HostEvidence, verdict: HostVerdict) -> Self {
         let HostVerdict { incidents, risks, .. } = verdict;
         self.findings.sort_by_key(|finding| incidents.iter().all(|it| it.finding != *finding));
         let (certain, others): (Vec<_>, Vec<_>) = risks.into_iter().partition(needs_action);
         self.findings.extend(certain);
         self.warnings.splice(0..0, others);
+
         for finding in self.findings.iter_mut().chain(&mut self.warnings) {
             finding.help.retain(|help| !help.hint().runs(Verb::Doctor));
         }
         let all = self.findings.iter_mut().chain(&mut self.warnings);
         evidence.sites().adapt_help(all.chain(self.unanswered.iter_mut().flatten()));
+
         Self { causes: incidents, hosts: Some(evidence), ..self }
     }
 
@@ -170,7 +182,7 @@ impl Checkup {
         }
     }
 
-    /// Plans each command that the helps offer.
+    /// Checks each command in the hints by planning it.
     pub(crate) fn check_advice(&mut self, topology: &Topology, request: &Request, status: &Status) {
         let hosts = self.hosts.as_ref().map(HostEvidence::sites);
         let evidence = Evidence { hosts, ..status.evidence() };
@@ -184,7 +196,7 @@ impl Checkup {
         }
     }
 
-    /// `alarms` are those that the backup would bring back.
+    /// Builds the result for a backup file. `alarms` are those that a restore would bring back.
     pub(crate) fn of_backup(file: &str, alarms: Vec<Finding>, seen: Examination) -> Self {
         Self::new(file, &now(), [diagnose(&seen), alarms].concat(), seen)
     }
@@ -209,6 +221,7 @@ impl Checkup {
         if depth == Depth::Normal && self.incidents() > 0 {
             return joined(&self.of_outage(blocks));
         }
+
         blocks.extend(self.problems().map(|problem| text::finding("Problem: ", problem)));
         match depth {
             Depth::Normal => {
@@ -221,13 +234,16 @@ impl Checkup {
                 blocks.extend(self.warnings.iter().map(|note| text::finding("Note: ", note)));
             }
         }
+
         let tables = tables::chosen(&self.seen, &self.findings, depth);
         blocks.extend(tables.iter().map(|table| text::table(table, Depth::Normal)));
+
         let gaps: Vec<_> =
             self.not_measured(depth).flat_map(|line| paragraph("  ", PLAIN, &line)).collect();
         if !gaps.is_empty() {
             blocks.push([vec![paint(STRONG, "Not measured")], gaps].concat());
         }
+
         let summary = match self.seen.window_seconds.filter(|_| depth == Depth::Normal) {
             Some(seconds) => {
                 let members = counted(self.seen.speeds().count(), "member");
@@ -236,27 +252,33 @@ impl Checkup {
             None => tables::summary(&self.seen),
         };
         blocks.push(summary.iter().flat_map(|line| paragraph("", PLAIN, line)).collect());
+
         if blocks.iter().map(|block| block.len() + 1).sum::<usize>() > SCREEN {
             let worst = self.findings.iter().take(1).flat_map(|problem| {
                 paragraph("", PLAIN, &format!("Most urgent: {}.", problem.message.as_str()).into())
             });
             blocks.push([headline].into_iter().chain(worst).collect());
         }
+
         joined(&blocks)
     }
 
-    /// How many of the first problems are an outage. A full database is one for whoever has had the hosts read.
+    /// Counts the leading findings that describe an outage, including an unfinished apply. A full database counts if
+    /// the hosts were read.
     fn incidents(&self) -> usize {
         let is_full = self.findings.first().is_some_and(|worst| worst.code == code::NO_SPACE);
         let apply = usize::from(self.findings.first().is_some_and(is_apply));
         apply + self.causes.len().max(usize::from(is_full && self.hosts.is_some()))
     }
 
-    /// In an outage, only what is about its members competes with its causes for the screen. All else takes a line each,
-    /// and the notes are only counted if even that is too much.
+    /// Appends the short report of an outage to `blocks`.
+    ///
+    /// The causes and the findings about their members are shown in full. Other findings take one line each, and other
+    /// notes are omitted if they do not fit.
     fn of_outage(&self, mut blocks: Vec<Vec<String>>) -> Vec<Vec<String>> {
         let causes = self.problems().take(self.incidents());
         blocks.extend(causes.map(|cause| text::finding("Problem: ", cause)));
+
         let is_about_outage = |finding: &&Finding| {
             is_apply(finding)
                 || finding.message.words().any(|word| {
@@ -269,6 +291,7 @@ impl Checkup {
             self.warnings.iter().partition(is_about_outage);
         blocks.extend(related.into_iter().map(|problem| text::finding("Problem: ", problem)));
         blocks.extend(related_notes.into_iter().map(|note| text::finding("Note: ", note)));
+
         let mut others: Vec<_> =
             others.into_iter().map(|other| in_one_line("Also, see `-v`: ", other)).collect();
         let lines = blocks.iter().map(|block| block.len() + 1).sum::<usize>() + others.len();
@@ -279,7 +302,7 @@ impl Checkup {
         blocks
     }
 
-    /// If the causes of a lost quorum are known, the headline says all that its finding would.
+    /// Returns the problems to show. Omits a lost quorum whose cause is known, because the headline already reports it.
     fn problems(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|it| {
             (self.causes.is_empty() && !self.findings.first().is_some_and(is_apply))
@@ -287,7 +310,7 @@ impl Checkup {
         })
     }
 
-    /// What the members that are down mean for the cluster.
+    /// Returns the headline's text about quorum and fault tolerance, with a leading space. It may be empty.
     fn state(&self) -> String {
         let standing @ Standing { voters, healthy } = match self.standing {
             Some(standing) => standing,
@@ -302,6 +325,7 @@ impl Checkup {
             None if self.unanswered.is_some() => return " No members are responding.".to_owned(),
             None => return String::new(),
         };
+
         let serve = format!(
             "{healthy} of {} {} serving",
             counted(voters, "voter"),
@@ -313,7 +337,7 @@ impl Checkup {
             None if self.findings.iter().any(|it| it.code == code::OVERLOADED) => {
                 format!(" {serve} in time.")
             }
-            // A voter that serves has a quorum behind it.
+            // A voter can only serve if it has a quorum.
             None if healthy > 0 => format!(" {serve} this machine, but the others are not."),
             None => format!(" There is no quorum: {serve}."),
             Some(0) => format!(" {serve}. One more failure will take the cluster down."),

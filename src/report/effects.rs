@@ -1,4 +1,4 @@
-//! What `apply` does at a step besides what its title says, in the order in which it happens.
+//! Lists the side effects of each step: what `apply` does beyond the step's title, in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,22 +14,22 @@ use crate::report::{Depth, Reader, alternatives, code, host_effects, settings};
 use crate::topology::{DriverKind, Hook};
 
 struct Effect {
-    /// What a later step says in place of the same words.
+    /// The short form, used if an earlier step has already shown the same `words`.
     short: String,
     words: String,
-    /// If it is harmless and may happen in any plan: the sentence that says so once, below all steps.
+    /// For a harmless, routine effect: a sentence that is shown once below all steps instead, except with `-v`.
     footnote: Option<&'static str>,
 }
 
-/// The effects of one step after the other. What an earlier step has described is said in short.
+/// Describes the side effects of a plan's steps, in order. Effects that an earlier step has described are abbreviated.
 pub(super) struct Effects<'p> {
     plan: &'p Document,
     reader: Reader,
     depth: Depth,
     preparations: Vec<(&'p Step, Preparation)>,
-    /// The words that each short form stood for last.
+    /// Maps each short form to the full text that it last stood for.
     described: BTreeMap<String, String>,
-    /// Those of the steps so far.
+    /// The footnotes collected from the steps so far.
     pub footnotes: BTreeSet<&'static str>,
 }
 
@@ -39,7 +39,7 @@ impl<'p> Effects<'p> {
         Self { plan, reader, depth, preparations, described, footnotes: BTreeSet::new() }
     }
 
-    /// The lines below a step in the table.
+    /// Returns the lines to show below a step in the table, and collects its footnotes.
     pub(super) fn lines(&mut self, step: &Step) -> Vec<Text> {
         let (mut lines, mut follows_short) = (Vec::<String>::new(), false);
         for Effect { short, words, footnote } in
@@ -49,6 +49,7 @@ impl<'p> Effects<'p> {
                 self.footnotes.insert(footnote);
                 continue;
             }
+
             let is_known =
                 self.described.insert(short.clone(), words.clone()).as_ref() == Some(&words);
             match lines.last_mut() {
@@ -57,10 +58,11 @@ impl<'p> Effects<'p> {
             }
             follows_short = is_known;
         }
+
         lines.into_iter().map(Text::from).collect()
     }
 
-    /// All effects of a step in full, for a graph, which has no other place for them.
+    /// Returns all effects of a step unabbreviated, for a graph, which has no footnotes or other sections.
     pub(super) fn in_full(&self, step: &Step) -> impl Iterator<Item = String> {
         let effects = self.of_step(step, settings::in_full(self.plan, step));
         effects.into_iter().map(|effect| effect.words)
@@ -70,6 +72,7 @@ impl<'p> Effects<'p> {
         let plan = self.plan;
         let own = self.preparations.iter().filter(|(before, _)| before.id == step.id);
         let mut effects: Vec<_> = own.filter_map(|(_, work)| self.preparation(work)).collect();
+
         let stops = plan.first_start_of_restored().is_some();
         let paused = plan.paused_api_servers().filter(|it| stops || it.starts_after == 0);
         let paused: Vec<_> = paused.map(|it| code(it.host)).collect();
@@ -78,6 +81,7 @@ impl<'p> Effects<'p> {
             let words = format!("first {verb} the Kubernetes API server on {}", paused.join(", "));
             effects.push(Effect::new(&format!("first {verb} the API servers"), words));
         }
+
         let hooks = [Hook::Install, Hook::BeforeStop, Hook::BeforeReboot];
         effects.extend(hooks.into_iter().filter_map(|hook| self.hook(hook, step)));
         let alternative = alternatives::of_step(plan, step);
@@ -87,6 +91,7 @@ impl<'p> Effects<'p> {
                 ..Effect::new(it.short(), it.words())
             }),
         );
+
         effects.extend(self.argument(step));
         effects.extend(settings.map(|words| Effect::new("applies the same settings", words)));
         if settings::drops_others(plan, step) {
@@ -94,6 +99,7 @@ impl<'p> Effects<'p> {
             let words = "drops any setting that the file lacks";
             effects.push(Effect { footnote, ..Effect::new("drops other settings", words) });
         }
+
         effects.extend(self.enabled_unit(step));
         if self.depth == Depth::Verbose
             && let Some(words) = host_effects::of_step(plan, step)
@@ -102,6 +108,7 @@ impl<'p> Effects<'p> {
                 if step.op().starts() { "starts it the same way" } else { "stops it the same way" };
             effects.push(Effect::new(short, words));
         }
+
         effects.extend(plan.version_to_put_back(step).map(|newer| {
             let words = format!("if this etcd fails, installs etcd {newer} again, and stops");
             Effect::new("has the same rollback", words)
@@ -112,6 +119,7 @@ impl<'p> Effects<'p> {
                 .then_some("If a new member finds a removed member's data, that data is renamed.");
             effects.push(Effect { footnote, ..Effect::new("renames any old data", words) });
         }
+
         // Only a plain unit is restarted.
         if plan.may_restart_learner(step)
             && self.host_of(step).is_none_or(|it| it.supervisor.plain_unit().is_some())
@@ -120,6 +128,7 @@ impl<'p> Effects<'p> {
             let words = "may restart it once, if etcd stalls after its snapshot";
             effects.push(Effect { footnote, ..Effect::new("may restart it once", words) });
         }
+
         effects.extend(self.departure(step));
         effects.extend(self.hook(Hook::AfterStart, step));
         for paused in plan.paused_api_servers().filter(|paused| paused.starts_after == step.id) {
@@ -129,7 +138,8 @@ impl<'p> Effects<'p> {
         effects
     }
 
-    /// A comparison of hashes only reads, and nearly every plan has one.
+    /// Describes a preparation. A hash comparison is shown only with `-v`, because it only reads, and nearly every plan
+    /// has one.
     fn preparation(&self, preparation: &Preparation) -> Option<Effect> {
         let snapshot = |words| Effect::new("first triggers a raft snapshot", words);
         Some(match preparation {
@@ -158,7 +168,7 @@ impl<'p> Effects<'p> {
         Some(Effect::new(&format!("{when} runs `{hook}`"), words))
     }
 
-    /// What is too long for the title.
+    /// Describes a step's argument that is too long for its title, such as a path or a command.
     fn argument(&self, step: &Step) -> Option<Effect> {
         match step.op() {
             Op::Restore { from: Origin::Backup { path, .. }, .. } => {
@@ -178,7 +188,8 @@ impl<'p> Effects<'p> {
         }
     }
 
-    /// A start enables its unit, which is news only for a member that has run there.
+    /// Notes that a start enables a disabled unit. Only an existing member on its own host gets the note, because it is
+    /// expected for a new one.
     fn enabled_unit(&self, step: &Step) -> Option<Effect> {
         let live =
             self.plan.base.member(step.member_id?).filter(|_| step.op().applies_settings())?;
@@ -191,6 +202,7 @@ impl<'p> Effects<'p> {
         let unit = facts
             .unit_to_stop()
             .filter(|unit| facts.boot.disabled_units.iter().any(|it| it == unit))?;
+
         Some(Effect::new(
             "enables its unit",
             format!("enables {}, which does not start at boot now", code(unit)),
@@ -201,13 +213,15 @@ impl<'p> Effects<'p> {
         self.plan.sites()?.of_entry(&step.action.member)?.facts().ok()
     }
 
-    /// A host that comes back still has the data of its removed member, unless this plan has just cleared it.
+    /// Whether a joining member's start may rename a removed member's data. A reused host still has that data, unless
+    /// an earlier step has cleared it.
     fn may_rename_removed_data(&self, step: &Step) -> bool {
         let (plan, Op::Start { at }) = (self.plan, step.op()) else { return false };
         let clears = |earlier: &Step| match earlier.op() {
             Op::Wipe { at: cleared } | Op::PutAside { at: cleared, .. } => cleared == at,
             _ => false,
         };
+
         plan.purpose() == Purpose::Change
             && plan.topology.driver.capabilities().renames_removed_data
             && plan.is_join(step)
@@ -217,15 +231,16 @@ impl<'p> Effects<'p> {
             && !plan.steps.iter().take(step.id).any(clears)
     }
 
-    /// Clients keep lists of endpoints: they need the new ones before the old ones are gone.
+    /// Notes the first step that takes a client URL away. Clients need the new endpoints before the old ones are gone.
     fn departure(&self, step: &Step) -> Option<Effect> {
         let until = self.plan.last_step_before_departure().filter(|until| until + 1 == step.id)?;
-        // After these alone, clients have nothing that they did not have before the plan.
+        // If only such steps come first, a pause would give clients no new endpoint.
         let only_prepares =
             |step: &Step| matches!(step.op(), Op::Backup { .. } | Op::MoveLeader { .. });
         if self.plan.steps.iter().take(until).all(only_prepares) {
             return None;
         }
+
         let words = match self.reader {
             Reader::Operator => {
                 format!(

@@ -14,7 +14,7 @@ pub(super) enum Stake {
     Other,
 }
 
-/// Every warning of `base/errors.md`. A test asks for the stake of a new one.
+/// The stake of every warning code in `base/errors.md`. A test fails if a new code is missing.
 const STAKES: [(Stake, &str); 5] = [
     (Stake::Security, "W0307 W0347"),
     // Writes are discarded, the wrong data may be used or wiped, or a second cluster may form.
@@ -39,8 +39,9 @@ const STAKES: [(Stake, &str); 5] = [
     ),
 ];
 
-/// A lost quorum comes first, because no other help works without one. Refusals keep their order, in which a cause comes
-/// before its consequences.
+/// Returns a finding's sort key: a lost quorum first, then by severity, and warnings by their stake.
+///
+/// No other hint works without a quorum. Refusals keep their order, in which a cause comes before its consequences.
 pub(super) fn rank(finding: &Finding) -> (Reverse<bool>, Reverse<Severity>, Option<Stake>) {
     (
         Reverse(code::NO_QUORUM.contains(&&*finding.code)),
@@ -57,7 +58,7 @@ fn stake(code: &str) -> Stake {
     let listed = STAKES.iter().find(|(_, codes)| codes.split_whitespace().any(|it| it == code));
     match listed {
         Some((stake, _)) => *stake,
-        // A refusal of the rule book that does not block this plan: an alarm, or a lost quorum.
+        // A safety rule's refusal that does not block this plan: an alarm, or a lost quorum.
         None if !code::is_warning(code) => Stake::Outage,
         None => Stake::Other,
     }

@@ -1,4 +1,4 @@
-//! The text format of Prometheus.
+//! Writes gauges in the Prometheus text format.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -13,11 +13,12 @@ pub(crate) struct Gauges {
     current: &'static str,
     /// The lines of each gauge, which Prometheus requires to be together.
     lines: BTreeMap<&'static str, Vec<String>>,
-    /// The gauges in the order of the page.
+    /// The gauge names, in output order.
     order: Vec<&'static str>,
 }
 
 impl Gauges {
+    /// Selects the gauge that later samples belong to, and declares it on first use.
     pub(crate) fn gauge(&mut self, name: &'static str, meaning: &str) -> &mut Self {
         self.current = name;
         self.lines.entry(name).or_insert_with(|| {

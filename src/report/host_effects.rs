@@ -31,7 +31,8 @@ pub(super) fn of_step(plan: &Document, step: &Step) -> Option<String> {
     Some(format!("{condition}{}", effects.join("; ")))
 }
 
-/// The supervisor on the step's host, if the plan has read it. A member that moves stops on one host and starts on another.
+/// Returns the supervisor on the step's host, if known. For a member that moves, a stop uses the old host, and a start
+/// the new one.
 fn supervisor<'p>(plan: &'p Document, step: &Step) -> Option<&'p Supervisor> {
     let sites = plan.sites()?;
     let site = match step.member_id {

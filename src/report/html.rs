@@ -17,18 +17,19 @@ pub(super) const STYLE: &str = include_str!("style.css");
 
 const OVERVIEW_STYLE: &str = include_str!("overview/style.css");
 
-/// Writes the report.
+/// Renders a report as a self-contained HTML page.
 pub fn html(report: &Report) -> String {
     let title = format!("{} · {}", bare(&report.subject), report.headline.as_str());
     page(&title, STYLE, &body(report))
 }
 
-/// One page for many files.
+/// Renders the plans of several files as one HTML page.
 pub(crate) fn html_overview(files: &[Planned]) -> String {
     let overview = Overview::new(files, Reader::Operator);
     let (subject, headline) = (overview.subject(), overview.headline());
     let (unchanged, others): (Vec<_>, Vec<_>) =
         overview.groups.iter().partition(|group| group.is_unchanged());
+
     let (mut rows, mut folded_rows) = (Vec::new(), Vec::new());
     for group in &overview.groups {
         for cluster in &group.clusters {
@@ -36,6 +37,7 @@ pub(crate) fn html_overview(files: &[Planned]) -> String {
             if cluster.is_folded() { &mut folded_rows } else { &mut rows }.push((cluster, row));
         }
     }
+
     let body = html! {
         header {
             p { "etcdplan · " (subject) }
@@ -48,10 +50,11 @@ pub(crate) fn html_overview(files: &[Planned]) -> String {
             }
         }
     };
+
     page(&format!("{subject} · {}", bare(&headline)), &[STYLE, OVERVIEW_STYLE].concat(), &body)
 }
 
-/// A whole page, which may use this style sheet and load nothing else.
+/// Wraps `body` in a complete page, which may use the given style sheet and load nothing else.
 pub(super) fn page(title: &str, style: &str, body: &Markup) -> String {
     let page = html! {
         (DOCTYPE)
@@ -97,12 +100,14 @@ fn clusters(rows: Vec<(&Cluster, Row)>, groups: &[&Group]) -> Markup {
     }
 }
 
-/// In the order of a comment: why the plan is refused, the change, the warnings, the steps, and the summary.
+/// Renders a report's main content in the same order as Markdown: refusals, the change, warnings, steps, and the
+/// summary.
 fn findings_and_sections(report: &Report) -> Markup {
     let findings = super::without_repeats(&report.findings);
     let (warnings, blockers): (Vec<_>, Vec<_>) =
         findings.iter().partition(|finding| finding.severity == Severity::Warning);
     let is_change = |section: &&Section| !section.has_numbers() && !section.is_folded();
+
     html! {
         @for blocker in blockers { (finding(label(blocker.severity), blocker)) }
         @for change in report.sections.iter().take_while(is_change) { (section(change)) }
@@ -170,6 +175,7 @@ fn table(section: &Section) -> Markup {
     let (section, remarks) = &section.split_remarks();
     let is_signed = section.is_signed();
     let chart = chart::cells(&section.rows);
+
     html! {
         table {
             thead { tr {

@@ -35,15 +35,17 @@ fn dot_steps(steps: &[GraphStep], is_applyable: bool) -> String {
         }
         nodes.insert(step.id, node);
     }
+
     let text = Dot::new(&graph).to_string();
     if is_applyable {
         return text;
     }
+
     // An empty graph would mean that there are no changes. Each node is a step, so this is the label of the graph.
     text.replacen('{', &format!("{{\n    label=\"{REFUSED}\""), 1)
 }
 
-/// The same graph for Mermaid, which GitHub and GitLab draw.
+/// Renders each file's steps as a Mermaid flowchart, which GitHub and GitLab can draw.
 pub(crate) fn mermaid(files: &[Planned]) -> String {
     let mut lines = vec!["flowchart TD".to_owned()];
     for (number, file) in (1..).zip(files) {
@@ -56,6 +58,7 @@ pub(crate) fn mermaid(files: &[Planned]) -> String {
         if steps.is_empty() || !file.as_ref().is_ok_and(PlanView::is_applyable) {
             lines.push(format!("    c{number}s0[{}]", quoted(result(&report))));
         }
+
         for step in &steps {
             lines.push(format!("    c{number}s{}[{}]", step.id, quoted(step.title.clone())));
             for before in &step.depends_on {
@@ -65,23 +68,25 @@ pub(crate) fn mermaid(files: &[Planned]) -> String {
         }
         lines.push("  end".to_owned());
     }
+
     lines.join("\n") + "\n"
 }
 
-/// The headline, which alone must not pass for good news in an outage.
+/// Returns the headline, followed by the cluster's state in an outage, so that `No changes.` does not read as good
+/// news.
 fn result(report: &Report) -> String {
     let parts = [report.headline.as_str()].into_iter().chain(report.fact(STATE));
     parts.collect::<Vec<_>>().join(" ")
 }
 
-/// A Mermaid label. Whatever could be syntax or markup becomes an entity.
+/// Quotes text as a Mermaid label. Characters that could be syntax or markup become entities.
 fn quoted(text: impl Into<Text>) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || " .,-()/".contains(c);
     let escape = |c| if is_plain(c) { c.to_string() } else { format!("#{};", u32::from(c)) };
     format!("\"{}\"", bare(&text.into()).chars().map(escape).collect::<String>())
 }
 
-/// The counts, as GitLab shows them in a merge request (`artifacts:reports:terraform`).
+/// Returns a plan's change counts as the JSON that GitLab shows in a merge request (`artifacts:reports:terraform`).
 pub fn gitlab(plan: &Plan) -> String {
     totals(&[plan.summary], usize::from(!plan.applyable))
 }
@@ -92,7 +97,8 @@ pub(crate) fn gitlab_totals(files: &[Planned]) -> String {
     totals(&plans.map(PlanView::summary).collect::<Vec<_>>(), files.len() - applyable)
 }
 
-/// `failed` counts the files that have no plan, or a refused one. Without it, their zeros would mean no changes.
+/// Sums the plans' change counts as JSON. `failed` counts the files with no plan or a refused one, whose zeros would
+/// otherwise read as no changes.
 fn totals(plans: &[Summary], failed: usize) -> String {
     let sum = |of: fn(Summary) -> usize| plans.iter().copied().map(of).sum::<usize>();
     let (add, change, destroy) =
@@ -119,8 +125,10 @@ pub fn github(report: &Report) -> String {
         let (code, message) = (property(&finding.code), value(&lines.join("\n")));
         format!("::{command} {place},title={code}::{message}\n")
     });
+
     let (title, headline) = (property(&bare(&report.subject)), value(&result(report)));
     let notice = format!("::notice file={file},title={title}::{headline}\n");
+
     let diffs =
         report.sections.iter().filter(|section| section.title == settings::TITLE).map(|section| {
             let rows = section.rows.iter().flat_map(|row| {
@@ -129,6 +137,7 @@ pub fn github(report: &Report) -> String {
             let diff = value(&rows.collect::<Vec<_>>().join("\n"));
             format!("::notice file={file},title={}::{diff}\n", section.title)
         });
+
     let mut notes = Vec::new();
     for (section, remarks) in report.sections.iter().map(Section::split_remarks) {
         for (row, remarks) in section.rows.iter().zip(remarks) {
@@ -139,6 +148,7 @@ pub fn github(report: &Report) -> String {
     notes.extend(report.notes.iter().map(|note| note.as_str().to_owned()));
     let notes = (!notes.is_empty())
         .then(|| format!("::notice file={file},title=Notes::{}\n", value(&notes.join("\n"))));
+
     findings.chain(diffs).chain(notes).chain([notice]).collect()
 }
 

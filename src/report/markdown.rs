@@ -21,10 +21,10 @@ pub(crate) use many::markdown_overview;
 /// How long a comment may be, in bytes: GitHub takes 65,536 characters.
 const LIMIT: usize = 60_000;
 
-/// How much of a heading or a fact is written, in bytes. Everything else can be omitted to keep the limit.
+/// The maximum length of a subject or a fact, in bytes. Everything else can be omitted to fit the size limit.
 const LINE: usize = 1024;
 
-/// A table with more rows is collapsed.
+/// The number of rows above which a table with numbers is collapsed.
 const LONG: usize = 20;
 
 /// An invisible separator that prevents automatic links.
@@ -37,14 +37,17 @@ struct Part {
     text: String,
 }
 
-/// Writes the report. Parts that exceed the size limit are omitted and listed; findings have priority. A change that
-/// is not shown whole gets no id, because nobody can have reviewed it.
+/// Renders a report as a Markdown comment.
+///
+/// Parts that exceed the size limit are omitted and listed; findings have priority. A change that is not shown whole
+/// gets no id, because nobody can have reviewed it.
 pub fn markdown(report: &Report) -> String {
     let mut parts = parts(report);
     let whole = comment(report, &parts, None);
     if whole.len() <= LIMIT {
         return whole;
     }
+
     let longest_notice = omissions(report, &parts);
     let mut room = LIMIT.saturating_sub(comment(report, &[], Some(longest_notice)).len());
     let mut omitted = Vec::new();
@@ -58,10 +61,11 @@ pub fn markdown(report: &Report) -> String {
             left.is_none()
         }));
     }
+
     comment(report, &parts, Some(omissions(report, &omitted)))
 }
 
-/// What a reviewer reads, in order: why the plan is refused, the diff, the warnings, the steps, and the summary.
+/// Renders a report's parts in reading order: refusals, the diff, warnings, steps, and the summary.
 fn parts(report: &Report) -> Vec<Part> {
     let findings = without_repeats(&report.findings);
     let (warnings, blockers): (Vec<_>, Vec<_>) =
@@ -104,6 +108,7 @@ fn heading(report: &Report) -> String {
     format!("{} · {}", inline(&subject), inline(&report.headline))
 }
 
+/// Renders the notice that lists the parts omitted for size.
 fn omissions(report: &Report, omitted: &[Part]) -> String {
     let mut names = Vec::new();
     for Part { name, .. } in omitted {
@@ -111,6 +116,7 @@ fn omissions(report: &Report, omitted: &[Part]) -> String {
             names.push(name.as_str());
         }
     }
+
     let names = inline(&names.join(", ").into());
     let way_on = if report.fact(CHANGE).is_some() {
         "> - a change that is not shown whole has no id here, so merging does not apply it\n\
@@ -140,13 +146,14 @@ fn word(text: &str) -> String {
             let _ = write!(word, "%{byte:02X}");
         }
     }
+
     match word.strip_suffix('-') {
         Some(head) => format!("{head}%2D"),
         None => word,
     }
 }
 
-/// A finding in a coloured box.
+/// Renders a finding as an alert, which GitHub and GitLab show as a colored box.
 fn alert(finding: &Finding) -> Part {
     let colour = if finding.severity == Severity::Warning { "WARNING" } else { "CAUTION" };
     let (label, message) = (label(finding.severity), inline(&finding.message));
@@ -189,6 +196,7 @@ fn difference(section: &Section) -> String {
     let lines = aligned(section, usize::MAX, |_: Ink, text| text.to_owned());
     let lines: Vec<String> = lines.into_iter().skip(1).flatten().collect();
     let fence = fence(&lines);
+
     // Diff highlighting marks a changed line with `!`, not `~`.
     let lines = lines.iter().map(|line| match line.strip_prefix('~') {
         Some(changed) => format!("!{changed}\n"),
@@ -199,22 +207,24 @@ fn difference(section: &Section) -> String {
 
 fn table(section: &Section) -> String {
     let (section, remarks) = section.split_remarks();
-    // Remarks go below the last text of their row, which the numbers of a standing follow.
+    // Remarks go into a row's last cell before the voter counts.
     let (place, section) = (section.columns.len().saturating_sub(1), section.in_numbers());
     let is_signed = section.is_signed();
+
     let columns = section.columns.iter().map(|column| match column {
         Column::Text(heading) => (*heading, "---"),
         Column::Number(heading) => (*heading, "--:"),
     });
     let sign = is_signed.then_some(("", "---"));
     let (headings, rules): (Vec<_>, Vec<_>) = sign.into_iter().chain(columns).unzip();
+
     let rows = section.rows.iter().zip(&remarks);
     let rows = rows.map(|(row, remarks)| table_row(row, is_signed, (place, remarks)));
     let head = [headings, rules].map(|cells| format!("| {} |\n", cells.join(" | ")));
     head.into_iter().chain(rows).collect()
 }
 
-/// `remarks` go into the cell at `place`.
+/// Renders one table row, and appends `remarks` to the cell at index `place`.
 fn table_row(row: &Row, is_signed: bool, (place, remarks): (usize, &[Text])) -> String {
     let sign = is_signed.then(|| code(row.sign.symbol()));
     let cells = row.cells.iter().enumerate().map(|(index, cell)| {
@@ -256,6 +266,7 @@ fn ticks(text: &str) -> usize {
     text.split(|character| character != '`').map(str::len).max().unwrap_or(0)
 }
 
+/// Escapes text outside code spans.
 fn prose(run: &str) -> String {
     let mut safe = String::new();
     for character in run.chars() {
@@ -268,11 +279,13 @@ fn prose(run: &str) -> String {
             '#' | '-' | '+' | '=' if safe.is_empty() => safe.extend(['\\', character]),
             _ => safe.push(character),
         }
+
         // Mentions, issue numbers and URLs would be linked automatically.
         let is_www = character == '.' && safe.to_ascii_lowercase().ends_with("www.");
         if matches!(character, '@' | '#') || is_www {
             safe += BREAK;
         }
     }
+
     safe.replace("://", &format!(":{BREAK}//"))
 }

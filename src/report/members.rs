@@ -36,14 +36,17 @@ pub(super) fn members(plan: &Document) -> Section {
         let reasons = live.reason.iter().cloned().collect();
         (shown, Row { reasons, ..Row::new(sign, cells) })
     });
+
     let joining = joining.into_iter().filter_map(|name| {
         let new = plan.goal().members.get(name)?;
         let cells = [code(name), code(&new.peer_urls), new.role.to_string()];
         Some((name.to_string(), Row::new(Sign::Add, cells)))
     });
+
     let mut rows: Vec<_> = existing.chain(joining).collect();
     // The shorter name first: m2 before m10.
     rows.sort_by_cached_key(|(name, row)| (name.len(), name.clone(), row.sign));
+
     let depth =
         if plan.steps.is_empty() && plan.applyable { Depth::Verbose } else { Depth::Normal };
     let rows = rows.into_iter().map(|(_, row)| row);
@@ -63,7 +66,7 @@ fn state_in(plan: &Plan, member: &LiveMember) -> Cell {
     Cell { text: text.into(), is_alarming: true }
 }
 
-/// `leader`, `voter` or `learner`, and what is wrong with it.
+/// Returns the cell with a member's role (`leader`, `voter` or `learner`), and its condition if it is not healthy.
 pub(super) fn state(live: &Observation, member: &LiveMember) -> Cell {
     let role = if live.leads(member) { "leader".to_owned() } else { member.role.to_string() };
     let is_healthy = member.health == Health::Healthy;
@@ -97,11 +100,12 @@ pub(super) fn versions(plan: &Plan) -> Option<Section> {
             lines.extend([(Sign::Remove, old), (Sign::Add, new)]);
         }
     }
+
     let rows = lines.into_iter().map(|(sign, version)| Row::new(sign, [format!("etcd {version}")]));
     Section::diff("Version", rows)
 }
 
-/// Where clients reach the cluster, if that changes.
+/// Returns the diff of the cluster's client URLs, if the plan changes them.
 pub(super) fn endpoints(plan: &Plan) -> Option<Section> {
     let (added, removed) = plan.endpoints();
     let row = |sign| move |url| Row::new(sign, [code(url)]);
@@ -123,11 +127,13 @@ pub(super) fn difference(plan: &Plan) -> Option<Section> {
     });
     let (before, after): (String, String) = both.unzip();
     let [before, after] = [&before, &after].map(|text| text.lines().collect::<Vec<_>>());
+
     // `TextDiff` would compile every algorithm of that crate, several times.
     let mut found = Replace::new(Capture::new());
     let Ok(()) =
         lcs::diff_deadline_raw(&mut found, &before, 0..before.len(), &after, 0..after.len(), None);
     let edits = found.into_inner().into_ops();
+
     let rows = edits.iter().flat_map(|edit| edit.iter_changes(&before, &after)).map(|line| {
         let sign = match line.tag() {
             ChangeTag::Equal => Sign::Same,
@@ -148,6 +154,7 @@ fn written(name: Option<&Name>, peers: &Urls, clients: &Urls, role: Role) -> Str
         format!("  peerURLs: [{}]", list(peers)),
         format!("  clientURLs: [{}]", list(clients)),
     ];
+
     // A live member may have a line break in its name.
     let line = |line| Text::from(line).as_str().to_owned() + "\n";
     lines.into_iter().chain(role).map(line).collect()

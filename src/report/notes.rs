@@ -1,4 +1,4 @@
-//! What a plan says about itself as a whole. What concerns one step is in `effects.rs`.
+//! Notes about a plan as a whole. Notes about a single step are in `effects.rs`.
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
@@ -11,7 +11,8 @@ use crate::plan::document::Document;
 use crate::plan::purpose::Purpose;
 use crate::report::{Depth, Reader, code, counted, recorded_settings, routine, settings};
 
-/// The line below the headline.
+/// Returns the summary below the headline: the steps and their fault tolerance, or the cluster's state if there are no
+/// steps.
 pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Option<String> {
     if !plan.applyable || (plan.steps.is_empty() && plan.leaves_file_out()) {
         return None;
@@ -19,6 +20,7 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
     if plan.steps.is_empty() {
         return Some(what_matches(plan, worst_problem));
     }
+
     let steps = counted(plan.steps.len(), "step");
     // That warning says the same as the outlook, and names the steps.
     let is_warned = routine::is_degraded(plan)
@@ -47,7 +49,7 @@ pub(super) fn summary(plan: &Document, worst_problem: Option<&Finding>) -> Optio
     })
 }
 
-/// What a reader must know before the first step.
+/// Returns the notes to show above the first step.
 pub(super) fn before_steps(plan: &Document, reader: Reader, depth: Depth) -> Vec<Text> {
     let mut lines = recorded_settings::notes(plan);
     lines.extend(canary_note(plan));
@@ -79,7 +81,8 @@ fn canary_note(plan: &Document) -> Option<Text> {
     Some(format!("Canary: {} must stay healthy for {time}{leader}.", listed(&names)).into())
 }
 
-/// Only the hosts can show that everything matches. Other notes and warnings say what was left out.
+/// Summarizes a plan without steps. It says that the cluster matches the file only if all hosts were read and show no
+/// drift. Other notes and warnings say what was not compared.
 fn what_matches(plan: &Document, worst_problem: Option<&Finding>) -> String {
     let is_compared =
         plan.sites().is_some_and(|sites| {

@@ -19,34 +19,34 @@ use crate::safety::unfinished_apply;
 
 pub(super) use group::Group;
 
-/// How much of a name or a message a row shows, in bytes. The report below the table has all of it.
+/// The length to which a name or message is shortened in a cell, in bytes. The report below has the full text.
 const CELL: usize = 100;
 
-/// From this many destroyed members on, the headline only counts them.
+/// The number of destroyed members at which the headline counts them instead of naming them.
 const FEW: usize = 5;
 
 pub(super) struct Overview {
-    /// The worst first.
+    /// The groups of clusters with equal plans, worst first.
     pub(super) groups: Vec<Group>,
 }
 
-/// What planning one file has led to.
+/// The result of planning one topology file.
 pub(super) struct Cluster {
     /// The position of its file among all files.
     pub(super) position: usize,
     pub(super) report: Report,
     outcome: Outcome,
-    /// What is wrong with the cluster now, whatever the plan does.
+    /// The cluster's worst current problem, regardless of the plan.
     problem: Option<Text>,
     summary: Summary,
     /// The members that its plan destroys.
     leaving: Vec<String>,
-    /// Its name, or its file if the name does not tell it from the others.
+    /// The cluster's name, or its file if the name is missing or not unique.
     label: String,
     names: Names,
 }
 
-/// The worst first.
+/// The kinds of planning result, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
     Failed,
@@ -60,7 +60,7 @@ enum Outcome {
     Unchanged,
 }
 
-/// A cluster's place among the reports. Each field has its worst value first.
+/// The sort key of a cluster's report. In each field, the worst value sorts first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     outcome: Outcome,
@@ -74,36 +74,41 @@ impl Overview {
         let files = files.iter().enumerate();
         let mut clusters: Vec<_> =
             files.map(|(position, file)| Cluster::new(position, file, reader)).collect();
+
         let labels: Vec<_> = clusters.iter().map(|cluster| cluster.label.clone()).collect();
         for cluster in &mut clusters {
             if labels.iter().filter(|label| **label == cluster.label).count() > 1 {
                 cluster.label = code(cluster.report.fact(FILE).unwrap_or_default());
             }
         }
+
         clusters.sort_by_key(Cluster::rank);
         Self { groups: Group::all(clusters) }
     }
 
-    /// The worst first.
+    /// Returns all clusters, worst first.
     pub(super) fn clusters(&self) -> impl Iterator<Item = &Cluster> {
         self.groups.iter().flat_map(|group| &group.clusters)
     }
 
-    /// `12 clusters`
+    /// Returns the number of clusters as a title, such as `12 clusters`.
     pub(super) fn subject(&self) -> String {
         counted(self.clusters().count(), "cluster")
     }
 
-    /// `1 refused, 2 with changes. Destroys infra2 of prod. Every step tolerates one failure.` It is `No changes.` only if
-    /// that is all there is to say.
+    /// Summarizes all plans, as in
+    /// `1 refused, 2 with changes. Destroys infra2 of prod. Every step tolerates one failure.` Returns `No changes.`
+    /// only if every cluster is unchanged and healthy.
     pub(super) fn headline(&self) -> Text {
         if self.groups.iter().all(Group::is_unchanged) {
             return NO_CHANGES.into();
         }
+
         let words: Vec<_> = self.clusters().map(|cluster| cluster.outcome.words()).collect();
         let counts = words.chunk_by(|one, next| one == next);
         let counts = counts.filter_map(|same| Some(format!("{} {}", same.len(), same.first()?)));
         let counts = counts.collect::<Vec<_>>().join(", ");
+
         let mut changed: Vec<_> =
             self.clusters().filter(|it| it.outcome == Outcome::Changes).collect();
         changed.sort_by_key(|cluster| cluster.position);
@@ -118,6 +123,7 @@ impl Overview {
             count if count < FEW => format!("Destroys {}", leaving.join(", ")),
             count => format!("Destroys {count} members"),
         };
+
         match changed.iter().map(|cluster| cluster.summary.min_can_lose).min() {
             None => format!("{counts}."),
             Some(..0) => format!("{counts}. {destroys}. {STOPS_WRITES}"),
@@ -128,22 +134,24 @@ impl Overview {
         .into()
     }
 
-    /// Whether a file has no plan that can be applied.
+    /// Whether planning failed or was refused for any file.
     pub(super) fn is_blocked(&self) -> bool {
         self.clusters().any(|cluster| cluster.outcome <= Outcome::Refused)
     }
 
-    /// `8 unchanged clusters`: the title of the folded part.
+    /// Returns the title of the collapsed part, such as `8 unchanged clusters`.
     pub(super) fn unchanged(&self) -> String {
         let groups = self.groups.iter().filter(|group| group.is_unchanged());
         counted(groups.map(|group| group.clusters.len()).sum::<usize>(), "unchanged cluster")
     }
 }
 
-/// The table for rows from [`Cluster::row`]: what would stop a rollout, and then the others in its order.
+/// Builds the table from the rows of [`Cluster::row`]. Clusters that would stop a rollout come first, and then the
+/// others in rollout order.
 pub(super) fn table(mut rows: Vec<(&Cluster, Row)>) -> Section {
     rows.sort_by_key(|(cluster, _)| (cluster.outcome > Outcome::Down, cluster.position));
     let mut rows: Vec<_> = rows.into_iter().map(|(_, row)| row).collect();
+
     let [cluster, members] = ["cluster", "members"].map(Column::Text);
     let [order, can_lose, details] = ["order", "can lose", "details"].map(Column::Number);
     let mut columns = vec![order, cluster, members, can_lose, details];
@@ -171,6 +179,7 @@ impl Cluster {
             worst.map(|problem| problem.message)
         });
         let summary = file.as_ref().map(PlanView::summary).unwrap_or_default();
+
         let outcome = match file {
             Err(_) if report.findings.iter().all(|found| found.severity < Severity::Error) => {
                 Outcome::Refused
@@ -183,10 +192,12 @@ impl Cluster {
             _ if report.findings.is_empty() => Outcome::Unchanged,
             _ => Outcome::UnchangedWithWarnings,
         };
+
         if outcome > Outcome::Changes {
-            // Members that are well and stay as they are would only take room from the changes.
+            // Healthy, unchanged members would only take space from the changes.
             report.sections.retain(|section| !section.is_folded());
         }
+
         let names = Names::new(report.fact(FILE).unwrap_or_default(), plan);
         let leaving = plan.iter().flat_map(|plan| {
             let leaving = plan.turnover().leaving;
@@ -194,6 +205,7 @@ impl Cluster {
             members.filter(move |it| leaving.contains(&plan.name(it))).map(ToString::to_string)
         });
         let label = code(report.fact(CLUSTER).or(report.fact(FILE)).unwrap_or_default());
+
         Self {
             position,
             report,
@@ -206,12 +218,13 @@ impl Cluster {
         }
     }
 
-    /// Whether even its row is folded away.
+    /// Whether the cluster's row belongs in the collapsed part: it has neither changes nor warnings.
     pub(super) fn is_folded(&self) -> bool {
         self.outcome == Outcome::Unchanged
     }
 
-    /// Its row. `details` is the number of the report that shows its plan. Without a report, it gets no id.
+    /// Returns the cluster's table row. `details` is the number of the report that shows its plan, or `None` if the
+    /// plan is not shown, and so gets no change id.
     pub(super) fn row(&self, details: Option<usize>) -> Row {
         let has_plan = self.outcome > Outcome::Refused;
         let cells = [
@@ -234,6 +247,7 @@ impl Cluster {
             Outcome::Changes => counts.join(", "),
             outcome => outcome.words().to_owned(),
         };
+
         let worst = self.report.findings.iter().min_by_key(|finding| Reverse(finding.severity));
         let message = worst.map(|Finding { message, .. }| message);
         let (joint, reason) = match self.outcome {
@@ -243,6 +257,7 @@ impl Cluster {
             Outcome::UnchangedWithWarnings | Outcome::Unchanged => (", but ", message),
         };
         let reason = reason.map(|reason| joint.to_owned() + &first_words(reason.as_str()));
+
         Cell {
             text: (result + &reason.unwrap_or_default()).into(),
             is_alarming: self.outcome < Outcome::Changes || self.problem.is_some() || destroy > 0,
@@ -272,7 +287,7 @@ impl Outcome {
     }
 }
 
-/// The start of a reason, for a cell. Its last word may be a URL, so it stays whole unless it is longer than a cell.
+/// Shortens a reason for a cell. The last word may be a URL, so it is kept whole unless it is longer than a cell.
 fn first_words(reason: &str) -> String {
     let rest_of_word = reason.bytes().skip(CELL).take(CELL).take_while(|byte| *byte != b' ');
     shortened(reason, CELL + rest_of_word.count())

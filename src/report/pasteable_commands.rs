@@ -1,4 +1,4 @@
-//! Completes the commands in a help, so that they can be pasted.
+//! Completes the commands in hints, so that they can be pasted.
 //!
 //! A rule does not know the command line, and writes `etcdplan apply -f FILE`. Plans and JSON keep those words, so that
 //! no id depends on how a command was typed.
@@ -13,7 +13,7 @@ use crate::base::text::{Text, acts};
 use crate::report::Report;
 use crate::report::plan::FILE;
 
-/// Gives each command that needs a cluster the topology file, and the flags that say how to reach it.
+/// Inserts the topology file and the connection flags into each suggested command that needs a cluster.
 pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[String]) {
     // A pipe cannot be read again.
     if matches!(file, "" | "-" | "/dev/stdin")
@@ -22,12 +22,14 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
     {
         return;
     }
+
     let file = if file.starts_with('-') { &format!("./{file}") } else { file };
     let target =
         shell_words::join(["-f", file].into_iter().chain(connection.iter().map(String::as_str)));
     if !is_shown_as_it_is(&target) {
         return;
     }
+
     for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
         fill_in(help, |arguments, place| drop(arguments.splice(place, [target.clone()])));
     }
@@ -46,8 +48,10 @@ fn fill_in(help: &mut Text, fill: impl Fn(&mut Vec<String>, Range<usize>)) {
     *help = parts.into();
 }
 
-/// The same without a topology file. `doctor` gets the flags in `access`, which let it read the hosts. Before any other
-/// command, a help of its own has one of the `files` written: that file may hold a guess, or need an edit.
+/// Completes the suggested commands when there is no topology file.
+///
+/// `doctor` gets the flags in `access`, which let it read the hosts. Other commands are preceded by a hint to `adopt`
+/// into the next of `files`. That is a separate hint, because the file may contain a guess, or need an edit.
 pub(crate) fn complete_without_file(
     findings: &mut [Finding],
     mut files: impl Iterator<Item = String>,
@@ -68,6 +72,7 @@ pub(crate) fn complete_without_file(
                 finding.help.push(first.into());
                 (help, file) = (second.into(), Some(name));
             }
+
             fill_in(&mut help, |arguments, place| {
                 if is_doctor(arguments) {
                     *arguments = vec![format!("doctor {access}")];
@@ -89,13 +94,13 @@ fn is_doctor(arguments: &[String]) -> bool {
     arguments.first().is_some_and(|command| command == "doctor")
 }
 
-/// Words that a help would show in another form would be pasted as another command.
+/// Whether a hint would display `words` unchanged. Escaped text would be pasted as a different command.
 pub(crate) fn is_shown_as_it_is(words: &str) -> bool {
     !words.contains(|character| character == '`' || acts(character))
 }
 
 impl Report {
-    /// [`complete`], with the file that the report is about.
+    /// Calls [`complete`] on the report's findings, with the report's own file.
     pub(crate) fn complete_commands(&mut self, connection: &[String]) {
         if let Some(file) = self.fact(FILE).map(str::to_owned) {
             complete(&mut self.findings, &file, connection);
@@ -103,7 +108,7 @@ impl Report {
     }
 }
 
-/// Which arguments of a command make way for the topology file. `None`: it needs none.
+/// Returns the range of arguments to replace with `-f` and the topology file, or `None` if the command needs no file.
 fn place_of_file(arguments: &[String]) -> Option<Range<usize>> {
     let words: Vec<_> = arguments.iter().map(String::as_str).collect();
     match words[..] {

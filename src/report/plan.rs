@@ -17,7 +17,7 @@ pub fn of_plan(plan: &Document) -> Report {
     for_reader(plan, Reader::Operator, Depth::Normal)
 }
 
-/// The same with `-v`.
+/// Builds the verbose report of a plan, as shown with `-v`.
 pub fn in_detail(plan: &Document) -> Report {
     for_reader(plan, Reader::Operator, Depth::Verbose)
 }
@@ -32,16 +32,19 @@ pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Repor
     ];
     let change = plan.change_id().map(|id| (CHANGE, id.into()));
     let state = outage(plan).map(|words| (STATE, words.into()));
+
     let is_settled = plan.applyable && plan.steps.is_empty();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     let mut findings =
         unreported(&problems, plan).chain(routine::findings(plan)).collect::<Vec<_>>();
     findings.sort_by_key(rank);
+
     let members = members(plan).unless_empty();
     let [difference, endpoints] =
         if plan.leaves_file_out() { [None, None] } else { [difference(plan), endpoints(plan)] };
     let sections = [members, difference, steps(plan, reader, depth), endpoints].into_iter();
     let notes = notes::summary(plan, problems.first()).map(Text::from).into_iter();
+
     Report {
         subject: subject(&plan.topology.cluster.name, &problems),
         facts: facts.into_iter().chain(change).chain(state).collect(),
@@ -55,7 +58,7 @@ pub(super) fn for_reader(plan: &Document, reader: Reader, depth: Depth) -> Repor
     }
 }
 
-/// The names of the facts that tell clusters and their changes apart.
+/// The name of the fact that identifies the cluster. `FILE` and `CHANGE` identify its file and its change.
 pub(super) const CLUSTER: &str = "cluster";
 pub(super) const FILE: &str = "file";
 pub(super) const CHANGE: &str = "change";
@@ -63,7 +66,7 @@ pub(super) const CHANGE: &str = "change";
 /// The name of the fact that a plan has during an [`outage`]. Markdown and HTML end with the facts.
 pub(super) const STATE: &str = "state";
 
-/// The last line of a plan that leaves the cluster without a quorum because it has nothing to do.
+/// Returns the closing line for a plan without steps whose cluster has no quorum, and `None` for any other plan.
 pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     let standing = plan.base.standing();
     if !plan.applyable || !plan.steps.is_empty() || standing.has_quorum() || plan.base.serves() {
@@ -72,6 +75,7 @@ pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     if plan.base.overload().is_some() {
         return Some("The cluster is too slow: too few voters serve reads in time.");
     }
+
     // A voter that cannot be reached from here may serve all the same.
     let may_serve =
         plan.base.voters().filter(|it| it.health.may_run() && it.health != Health::Leaderless);
@@ -82,7 +86,8 @@ pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     })
 }
 
-/// The problems of a cluster for which nothing is planned. Without them, `No changes.` would read as "all is well".
+/// Returns, as warnings, the cluster's problems that the plan does not report. Without them, `No changes.` would
+/// suggest a healthy cluster.
 fn unreported(problems: &[Finding], plan: &Document) -> impl Iterator<Item = Finding> {
     let is_new = |problem: &&Finding| plan.findings.iter().all(|known| known.code != problem.code);
     let as_warning = |problem: &Finding| problem.clone().into_warning();
@@ -109,7 +114,9 @@ pub(super) const STOPS_WRITES: &str = "Stops all writes for a while.";
 pub(super) const REFUSED: &str = "The plan was refused and cannot be applied.";
 const FAILED: &str = "Failed: there is no plan to apply.";
 
-/// The counts of members would let a roll-back pass for a restart. They stay first, for the tools that read them.
+/// Returns the headline, plus a sentence if the plan loses writes, stops writes, or only starts API servers.
+///
+/// With the counts alone, a rollback would look like a restart. They stay first, for the tools that parse them.
 fn headline_with_loss(plan: &Document) -> Text {
     let counts = headline(plan.summary, plan.applyable);
     if plan.applyable && plan.findings.iter().any(|it| code::BACK_TO_BACKUP.contains(&&*it.code)) {
@@ -122,15 +129,17 @@ fn headline_with_loss(plan: &Document) -> Text {
     if plan.applyable && plan.requires().restart_outage {
         return format!("{} {STOPS_WRITES}", counts.as_str()).into();
     }
+
     let parked: Vec<_> = plan.paused_api_servers().map(|it| it.host).collect();
     if plan.applyable && plan.steps.is_empty() && !parked.is_empty() {
         let counts = "Plan: 0 to add, 0 to change, 0 to destroy.";
         return format!("{counts} Starts the API server on {}.", parked.join(", ")).into();
     }
+
     counts
 }
 
-/// Other tools match on `No changes.` and `Plan: …`.
+/// Returns a plan's one-line result. Other tools match on `No changes.` and `Plan: …`.
 pub(crate) fn headline(summary: Summary, applyable: bool) -> Text {
     let Summary { add, change, destroy, steps, .. } = summary;
     if !applyable {

@@ -1,4 +1,4 @@
-//! What `policy.syncSettings` has found: how the record in the cluster differs from the file.
+//! Shows how the settings recorded in the cluster differ from the file, for `policy.syncSettings`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::plan::document::Document;
 use crate::plan::host_settings::reverts::keeps_originals;
 use crate::report::{Row, Sign, code};
 
-/// One diff for all members that have the same changes.
+/// Returns the diff of the recorded settings. Members with the same changes share one block of rows.
 pub(super) fn rows(plan: &Document) -> Vec<Row> {
     let mut steps: Vec<&Step> = plan.steps.iter().collect();
     steps.sort_by_key(|step| &step.action.member);
@@ -24,6 +24,7 @@ pub(super) fn rows(plan: &Document) -> Vec<Row> {
             None => groups.push((changes, vec![step])),
         }
     }
+
     let mut rows = Vec::new();
     for (changes, steps) in groups {
         let members: Vec<_> = steps.iter().map(|step| code(&step.action.member)).collect();
@@ -34,6 +35,7 @@ pub(super) fn rows(plan: &Document) -> Vec<Row> {
             false => "",
         };
         rows.push(Row::new(Sign::Same, [format!("{}{why}:", members.join(", "))]));
+
         for ChangedSetting { key, from, to } in changes {
             match from.filter(|from| !from.is_empty()) {
                 Some(from) => rows.push(Row::new(Sign::Remove, [code(format!("{key}={from}"))])),
@@ -54,7 +56,8 @@ fn lacks_record(plan: &Document, step: &Step) -> bool {
     started.is_some_and(|(live, base)| !base.given.0.contains_key(&live.id))
 }
 
-/// What the comparison rests on, and what it cannot notice.
+/// Returns notes on the comparison: which settings are recorded, reverted or left alone, and which secrets cannot be
+/// compared.
 pub(super) fn notes(plan: &Document) -> Vec<Text> {
     let Some(base) = plan.settings_base().filter(|_| plan.applyable) else { return Vec::new() };
     let mut notes = Vec::new();
@@ -76,7 +79,7 @@ pub(super) fn notes(plan: &Document) -> Vec<Text> {
     notes.into_iter().map(Text::from).collect()
 }
 
-/// Says what the settings go back to that the file has dropped.
+/// Returns notes that say whether settings removed from the file revert to the host's original, or to etcd's default.
 fn reverts(plan: &Document) -> Vec<String> {
     if !keeps_originals(&plan.topology) {
         return Vec::new();

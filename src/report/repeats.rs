@@ -12,13 +12,14 @@ struct Renaming<'f> {
     new: &'f str,
 }
 
-/// The findings without those that differ from an earlier one only in a name. That earlier finding lists their names.
+/// Merges findings that are equal, or differ only in a name. The first one is kept, and lists the other names.
 pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
     let mut kept: Vec<(&Finding, Vec<Renaming<'_>>)> = Vec::new();
     for (index, finding) in findings.iter().enumerate() {
         if findings.iter().take(index).any(|earlier| earlier == finding) {
             continue;
         }
+
         let earlier = kept.iter_mut().find_map(|(first, repeats)| {
             let renaming = renaming(first, finding)?;
             repeats.iter().all(|known| known.old == renaming.old).then_some((repeats, renaming))
@@ -28,6 +29,7 @@ pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
             None => kept.push((finding, Vec::new())),
         }
     }
+
     let merged = kept.into_iter().map(|(first, repeats)| {
         let names: Vec<_> = repeats.iter().map(|renaming| code(renaming.new)).collect();
         let others =
@@ -37,19 +39,22 @@ pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
     merged.collect()
 }
 
-/// How `other` follows from `first`, if they differ only in one name.
+/// Returns the name substitution that turns `first` into `other`, if the two findings can be merged.
 fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<Renaming<'f>> {
     let shape = |finding: &Finding| (finding.severity, finding.details.len(), finding.help.len());
     if first.code != other.code || first.at != other.at || shape(first) != shape(other) {
         return None;
     }
+
     let mut pairs = first.message.words().zip(other.message.words());
     let (old, new) = pairs.find(|(old, new)| old != new)?;
-    // The operator must follow the help of each refusal, so none of its commands may be left out.
+
+    // The operator must follow each refusal's hints, so none of their commands may be left out.
     let has_own_help = first.help.iter().flat_map(Text::words).any(|word| word == old);
     if has_own_help && first.severity != Severity::Warning {
         return None;
     }
+
     let member =
         if first.severity == Severity::Warning { member_after_host(first, other) } else { None };
     let is_renamed = |(first, other): (&Text, &Text)| {
@@ -59,6 +64,7 @@ fn renaming<'f>(first: &'f Finding, other: &'f Finding) -> Option<Renaming<'f>> 
                 one == two || (one, two) == (old, new) || Some((one, two)) == member
             })
     };
+
     (is_name(new, &other.message) && lines(first).zip(lines(other)).all(is_renamed))
         .then_some(Renaming { old, new })
 }
@@ -73,7 +79,7 @@ fn member_after_host<'f>(first: &'f Finding, other: &'f Finding) -> Option<(&'f 
     member(first).zip(member(other))
 }
 
-/// A name is the subject of the message, or is marked as code. A number or a version is no name.
+/// Whether `word` is a name: the first word of the message, or marked as code. Numbers and versions do not count.
 fn is_name(word: &str, message: &Text) -> bool {
     let is_named =
         message.words().next() == Some(word) || message.code_spans().any(|span| span == word);

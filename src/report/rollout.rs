@@ -9,20 +9,21 @@ use crate::report::{Depth, Planned, Reader, code};
 use crate::rollout::decision::{Cause, Verdict};
 use crate::rollout::revert::RevertExtent;
 
-/// How a pipeline gets past a cluster that is down. No pull request can be planned for such a cluster.
+/// The hint for getting a pipeline past a cluster that is down. No pull request can be planned for such a cluster.
 pub(crate) const IF_CLUSTER_IS_DOWN: &str = "If that cluster is down, start the manual run for its file to bring it \
     back, or delete its file so that it no longer holds back the later clusters";
 
-/// How many warnings a result has, and about how many bytes of names in one line. A comment has little room left.
+/// The most warnings to list in a rollout's result. The comment has little space left.
 const WARNINGS: usize = 6;
+/// The approximate length limit of a message or a list of names, in bytes.
 const LINE: usize = 200;
 
-/// How a rollout has left one cluster.
+/// The state of one cluster after a rollout.
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
     pub file: String,
     pub verdict: Verdict,
-    /// Whether it differs from its file.
+    /// Whether the cluster differs from its file.
     pub differs: bool,
     pub trouble: Option<Text>,
     pub turn: Option<Turn>,
@@ -30,7 +31,7 @@ pub(crate) struct Row {
     pub reverted: Option<RevertExtent>,
 }
 
-/// How the apply of one cluster has ended.
+/// The result of one cluster's apply.
 #[derive(Clone, Debug)]
 pub(crate) struct Turn {
     pub exit: Exit,
@@ -38,9 +39,9 @@ pub(crate) struct Turn {
     pub has_destroyed: bool,
     /// Why the change is not complete.
     pub reason: Option<Text>,
-    /// The titles of the steps that a run has left.
+    /// The titles of the steps that remain to be done.
     pub steps_left: Vec<String>,
-    /// Those that no reviewer has seen, or that name work.
+    /// The warnings that no reviewer has seen, or that ask for further work.
     pub warnings: Vec<Text>,
 }
 
@@ -49,11 +50,12 @@ impl Row {
         self.turn.as_ref().is_some_and(|turn| turn.has_applied)
     }
 
-    /// Whether it was applied, and that apply was not the revert of the change being reported.
+    /// Whether the cluster was changed, other than by a revert of the change being reported.
     pub(crate) fn has_received_change(&self) -> bool {
         self.has_applied() && self.reverted.is_none()
     }
 
+    /// Returns the list item that says why the rollout stopped at this cluster, if it did.
     fn stop(&self) -> Option<String> {
         let Verdict::Stop(cause) = self.verdict else { return None };
         let why = match cause {
@@ -72,11 +74,12 @@ impl Row {
                 self.trouble.as_ref().map_or("its change is not complete".to_owned(), words)
             }
         };
+
         let place = if self.has_applied() { "after" } else { "at" };
         Some(format!("- **Stopped {place}** {}: {why}", span(&self.file)))
     }
 
-    /// What is wrong with a cluster that holds nothing back.
+    /// Describes the drift or problem of a cluster that does not block the rollout.
     fn drift(&self) -> Option<String> {
         let differs = self
             .differs
@@ -86,7 +89,7 @@ impl Row {
     }
 }
 
-/// `earlier` are the files that an earlier attempt has applied.
+/// Renders a rollout's result as a Markdown list. `earlier` are the files that an earlier attempt applied.
 pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
     let files = |is_meant: fn(&Row) -> bool| {
         rows.iter().filter(move |row| is_meant(row)).map(|row| &row.file)
@@ -95,6 +98,7 @@ pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
     let turns = || rows.iter().filter_map(|row| Some((&row.file, row.turn.as_ref()?)));
     let had_nothing =
         |row: &Row| row.verdict == Verdict::Done && !row.has_applied() && row.reverted.is_none();
+
     let lists: [(&str, Vec<&String>); 6] = [
         ("Remaining steps", turns().flat_map(|(_, turn)| &turn.steps_left).collect()),
         ("Applied", earlier.iter().chain(files(Row::has_received_change).filter(is_new)).collect()),
@@ -104,8 +108,10 @@ pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
         ("Not started", files(|row| row.verdict == Verdict::Wait).collect()),
     ];
     let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
+
     let mut lines: Vec<_> = rows.iter().filter_map(Row::stop).collect();
     lines.extend(lists.map(|(title, names)| format!("- {title}: {}", spans(names))));
+
     let warnings = warnings(rows);
     lines.extend(warnings.iter().take(WARNINGS).map(|warning| format!("- {warning}")));
     let more = warnings.len().saturating_sub(WARNINGS);
@@ -113,7 +119,7 @@ pub(crate) fn list(rows: &[Row], earlier: &[String]) -> String {
     lines.join("\n")
 }
 
-/// The warnings of the applies, and then the drift.
+/// Returns a line for each warning from the applies, and then for each cluster's drift.
 pub(crate) fn warnings(rows: &[Row]) -> Vec<String> {
     let of_turns = rows.iter().flat_map(|row| {
         row.turn.iter().flat_map(|turn| &turn.warnings).map(move |it| (row, words(it)))
@@ -122,12 +128,12 @@ pub(crate) fn warnings(rows: &[Row]) -> Vec<String> {
     all.map(|(row, what)| format!("Warning for {}: {what}", span(&row.file))).collect()
 }
 
-/// Any text as a code span, in which nothing is markup or a mention.
+/// Renders text as a code span of limited length, in which nothing is markup or a mention.
 pub(crate) fn span(name: &str) -> String {
     inline(&code(shortened(name, LINE)).into())
 }
 
-/// As many names as fit into a few lines, and the number of the others.
+/// Renders as many names as fit into about `LINE` bytes as code spans, and counts the rest.
 pub(crate) fn spans<'n>(names: impl IntoIterator<Item = &'n String>) -> String {
     let (mut shown, mut more) = (Vec::<String>::new(), 0);
     for name in names {
@@ -140,7 +146,7 @@ pub(crate) fn spans<'n>(names: impl IntoIterator<Item = &'n String>) -> String {
     shown.join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
 }
 
-/// A coloured box.
+/// Renders paragraphs as a Markdown alert of the given kind, such as `WARNING`.
 pub(crate) fn alert(kind: &str, paragraphs: &[String]) -> String {
     let paragraphs: Vec<_> = paragraphs.iter().filter(|it| !it.is_empty()).cloned().collect();
     let text = format!("[!{kind}]\n{}", paragraphs.join("\n\n"));
@@ -154,7 +160,7 @@ fn words(text: &Text) -> String {
     inline(&shortened(text.as_str(), LINE).into())
 }
 
-/// The table of several clusters, and what their plans come to.
+/// Renders the table of clusters and the summary of their plans, for a terminal.
 pub(crate) fn overview(files: &[Planned]) -> String {
     let overview = Overview::new(files, Reader::Operator);
     // The plans above are in the order of the rollout.

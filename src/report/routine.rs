@@ -1,4 +1,5 @@
-//! A warning asks for a decision. This picks the findings of a plan that people see; JSON has all of them.
+//! Selects the findings of a plan that people see. A warning should call for a decision, so routine ones are left out.
+//! JSON has all of them.
 
 use crate::base::finding::{Finding, code};
 use crate::base::text::Text;
@@ -6,13 +7,14 @@ use crate::plan::document::Document;
 use crate::plan::preflight::installers::is_about_departing_api_server;
 use crate::report::Depth;
 
-/// The findings that the summary, the steps and the diff do not already show, each fact once.
+/// Returns the findings that the summary, the steps and the diff do not already cover, without duplicates.
 pub(super) fn findings(plan: &Document) -> Vec<Finding> {
     let mut shown = Vec::<Finding>::new();
     for finding in plan.findings.iter().filter(|finding| !is_routine(finding, plan)) {
         let mut finding = finding.clone();
         let causes = plan.findings.iter().filter(|warning| is_refused_by(warning, &finding));
         finding.at.extend(causes.flat_map(|warning| warning.at.clone()).collect::<Vec<_>>());
+
         let has_same_fix = |other: &&Finding| {
             other.code == code::KNOWN_BUG
                 && other.code == finding.code
@@ -25,12 +27,13 @@ pub(super) fn findings(plan: &Document) -> Vec<Finding> {
                 Finding::warning(code::KNOWN_BUG, "this plan can trigger known bugs in etcd");
             finding = merged.with_causes(bugs.iter().copied().cloned());
         }
+
         shown.extend((!shown.contains(&finding)).then_some(finding));
     }
     shown
 }
 
-/// What the summary says in place of a warning. With `-v`, that is every routine finding in full.
+/// Returns the notes that replace routine warnings. With `-v`, every routine finding is shown in full.
 pub(super) fn notes(plan: &Document, depth: Depth) -> impl Iterator<Item = Text> {
     let routine = plan.findings.iter().filter(|it| plan.applyable && is_routine(it, plan));
     routine.filter_map(move |Finding { code, message, details, .. }| {
@@ -60,7 +63,7 @@ fn is_routine(finding: &Finding, plan: &Document) -> bool {
     }
 }
 
-/// The warning about an invalid value has its place in the file, and the refusal has the same words.
+/// Whether `refusal` repeats this warning about an invalid value. The warning only adds the location in the file.
 fn is_refused_by(warning: &Finding, refusal: &Finding) -> bool {
     (&*warning.code, &*refusal.code) == (code::INVALID_VALUE, code::INVALID_SETTINGS)
         && refusal.details.contains(&warning.message)

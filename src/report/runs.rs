@@ -14,7 +14,7 @@ use crate::report::plan::CLUSTER;
 use crate::report::text::paint;
 use crate::report::{Depth, PlanView, Reader, Row, Section, Sign, bare, settings, title};
 
-/// One `apply`, as its journal has it.
+/// One `apply`, as recorded in its journal.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PastRun {
@@ -22,11 +22,11 @@ pub(crate) struct PastRun {
     by: String,
     #[serde(rename = "planID")]
     plan_id: String,
-    /// `None`, like the change, if the plan cannot be read.
+    /// The cluster's name. Like `change`, it is `None` if the plan cannot be read.
     cluster: Option<String>,
     change: Option<String>,
     pub result: RunResult,
-    /// The code of the finding with which it has ended.
+    /// The code of the finding that ended the run.
     pub code: Option<String>,
 }
 
@@ -34,15 +34,15 @@ pub(crate) struct PastRun {
 #[serde(rename_all = "camelCase")]
 pub(crate) enum RunResult {
     Done,
-    /// Every step is done, but the cluster was not well afterwards.
+    /// Every step is done, but the cluster was not healthy afterwards.
     FailedCheck,
-    /// It has had nothing left to do, or has ended before its first action.
+    /// The run had nothing to do, or ended before its first action.
     Unchanged,
-    /// By Ctrl-C or `--until`.
+    /// The run was stopped by Ctrl-C or `--until`.
     Stopped,
-    /// It has failed, or has left work for a person.
+    /// The run failed, or left manual work.
     Incomplete,
-    /// The journal has no end.
+    /// The journal has no final entry: the run was killed, or is still running.
     Unknown,
 }
 
@@ -63,7 +63,7 @@ impl PastRun {
         Self { started_at, by, plan_id, cluster, change, result: RunResult::Unknown, code: None }
     }
 
-    /// One line for each run, however long, so that `grep` finds all of it.
+    /// Renders the runs as a table. Lines are not wrapped, so that `grep` prints a whole run.
     pub(crate) fn table(runs: &[Self]) -> String {
         let headings = ["time", "plan", "user", "cluster", "result", "planned change"];
         let rows = [Row::new(Sign::Same, headings)].into_iter().chain(runs.iter().map(Self::row));
@@ -82,6 +82,7 @@ impl PastRun {
             RunResult::Incomplete => &format!("incomplete{code}"),
             RunResult::Unknown => "killed or running",
         };
+
         let user = self.by.split(" (process ").next().unwrap_or_default();
         let [cluster, change] =
             [&self.cluster, &self.change].map(|text| text.as_deref().unwrap_or("unknown"));
@@ -92,20 +93,21 @@ impl PastRun {
     }
 }
 
-/// The line for an action in a journal, which may lack its plan.
+/// Describes an action from a journal in one line, using the plan if it is available.
 pub(crate) fn action_line(plan: Option<&Document>, action: &Action) -> String {
     let of_step = |plan: &Document| {
         let step = plan.steps.iter().find(|step| step.action.as_saved() == *action)?;
         let verb = verb(step).filter(|_| step.op().restarts());
         Some(verb.map_or_else(|| bare(&title(plan, step)), |verb| clause(plan, verb, &[step])))
     };
+
     match action.op() {
         Op::MoveLeader { to } => format!("move leadership from {} to {to}", action.member),
         _ => plan.and_then(of_step).unwrap_or_else(|| action.doing()),
     }
 }
 
-/// `add m4; remove m1`
+/// Summarizes a plan's change in one line, such as `add m4; remove m1`.
 pub(crate) fn change(plan: &Document) -> String {
     match plan.purpose() {
         Purpose::Bootstrap => return "create the cluster".to_owned(),
@@ -114,6 +116,7 @@ pub(crate) fn change(plan: &Document) -> String {
         Purpose::Recovery => return "recover the quorum".to_owned(),
         Purpose::Change | Purpose::Upkeep => {}
     }
+
     let mut groups: Vec<(&str, Vec<&Step>)> = Vec::new();
     for step in &plan.steps {
         let Some(verb) = verb(step) else { continue };
@@ -122,6 +125,7 @@ pub(crate) fn change(plan: &Document) -> String {
             None => groups.push((verb, vec![step])),
         }
     }
+
     if groups.is_empty() {
         return "finish an earlier apply".to_owned();
     }
@@ -129,7 +133,7 @@ pub(crate) fn change(plan: &Document) -> String {
     clauses.join("; ")
 }
 
-/// `None`: the step only serves another one.
+/// Returns the verb for a step in a summary, or `None` if the step only supports another one.
 fn verb(step: &Step) -> Option<&'static str> {
     let is_there = step.member_id.is_some();
     Some(match step.op() {
@@ -150,7 +154,7 @@ fn verb(step: &Step) -> Option<&'static str> {
     })
 }
 
-/// `restart m1, m2 (etcd 3.5.30 to 3.6.5)`
+/// Describes steps that share a verb, as in `restart m1, m2 (etcd 3.5.30 to 3.6.5)`.
 fn clause(plan: &Document, verb: &str, steps: &[&Step]) -> String {
     let is_of_cluster = |op: Op<'_>| {
         op.controls_downgrade() || matches!(op, Op::Compact { .. } | Op::Disarm { .. })
@@ -158,6 +162,7 @@ fn clause(plan: &Document, verb: &str, steps: &[&Step]) -> String {
     if steps.iter().any(|step| is_of_cluster(step.op())) {
         return verb.to_owned();
     }
+
     let joined = |words: BTreeSet<String>| Vec::from_iter(words).join(", ");
     // A step names a member by its id if its successor has the same name.
     let name =
@@ -166,6 +171,7 @@ fn clause(plan: &Document, verb: &str, steps: &[&Step]) -> String {
             None => step.action.member.to_string(),
         };
     let members = joined(steps.iter().map(name).collect());
+
     let restarts = steps.iter().filter(|step| step.op().restarts());
     match joined(restarts.flat_map(|step| effects(plan, step)).collect()).as_str() {
         "" => format!("{verb} {members}"),
@@ -173,7 +179,8 @@ fn clause(plan: &Document, verb: &str, steps: &[&Step]) -> String {
     }
 }
 
-/// The version and the settings that a restart brings. A plan holds no secret values.
+/// Lists the settings and the version that a restart changes. The values are safe to print, because a plan holds no
+/// secrets.
 fn effects(plan: &Document, step: &Step) -> Vec<String> {
     let mut effects = Vec::new();
     let on_hosts = plan.settings().unwrap_or_default().iter();
@@ -183,16 +190,19 @@ fn effects(plan: &Document, step: &Step) -> Vec<String> {
         effects
             .extend(change.new_line().or_else(|| Some(format!("without {}", change.old_line()?))));
     }
+
     if effects.is_empty() {
         effects.extend(plan.shown_settings(step).iter().map(|change| match change.to.as_str() {
             "" => format!("without {}", change.key),
             value => format!("{}={value}", change.key),
         }));
     }
+
     let has_settings = plan.entry_for(step).is_some_and(|entry| !entry.host.env.is_empty());
     if effects.is_empty() && has_settings && plan.settings_base().is_none() {
         effects.extend(settings::at_step(plan, step).map(|words| bare(&words.into())));
     }
+
     let old = step.member_id.and_then(|id| plan.base.member(id)?.version);
     match (old, step.op().started_version(plan.topology.cluster.version)) {
         (Some(old), Some(new)) if old != new => effects.push(format!("etcd {old} to {new}")),

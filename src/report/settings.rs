@@ -24,6 +24,7 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
             files.entry(file).or_default().push((member, changes));
         }
     }
+
     let mut rows = Vec::new();
     for (file, mut members) in files {
         members.sort_by_key(|(it, _)| (it.member.len(), &it.member));
@@ -35,17 +36,20 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
         let names: Vec<_> = members.iter().map(|(it, _)| code(&it.member)).collect();
         let common = members.iter().take(1).flat_map(|(_, own)| own).copied().filter(is_common);
         rows.extend(diff(&names.join(", "), file, common));
+
         for (MemberChanges { member, host, .. }, changes) in &members {
             let own = changes.iter().copied().filter(|change| !is_common(change));
             rows.extend(diff(&format!("{} on {}", code(member), code(host)), file, own));
         }
     }
+
     for (member, path) in all.iter().filter_map(|it| Some((&it.member, it.data_dir.as_ref()?))) {
         rows.push(Row::new(
             Sign::Same,
             [format!("{} keeps its data in {} on the host", code(member), code(path))],
         ));
     }
+
     if rows.is_empty() {
         rows = recorded_settings::rows(plan);
         rows.extend(other_drift(plan, |step, key| {
@@ -57,22 +61,26 @@ pub(super) fn section(plan: &Document) -> Option<Section> {
             own.flat_map(|it| &it.changes).any(|it| it.key == *key)
         }));
     }
+
     Section::diff(TITLE, rows)
 }
 
-/// Why a member restarts although no diff shows it: its files already have a setting, but its process does not.
+/// Returns rows for drift that causes a restart but appears in no diff: the member's files have a setting, but its
+/// process does not yet.
 fn other_drift(plan: &Document, is_shown: impl Fn(&Step, &Key) -> bool) -> Vec<Row> {
     let drift = |step: &Step| {
         let mut drift = plan.drift_at(step)?;
         drift.from_file.retain(|key, _| !is_shown(step, key));
         Some(drift.lines().collect::<Vec<_>>()).filter(|lines| !lines.is_empty())
     };
+
     let mut members = BTreeMap::<_, BTreeSet<_>>::new();
     for step in &plan.steps {
         if let Some(lines) = drift(step) {
             members.entry(lines).or_default().insert(code(&step.action.member));
         }
     }
+
     let mut rows = Vec::new();
     for (lines, names) in members {
         let heading = format!("{}: pending restart", Vec::from_iter(names).join(", "));
@@ -97,13 +105,13 @@ pub(super) fn could_show_diff(plan: &Document) -> bool {
         && plan.steps.iter().any(|step| possible_change(plan, step, &BTreeSet::new()).is_some())
 }
 
-/// What a start may do to its member's settings. Those in the section above are not named again.
+/// Describes how a start may change its member's settings, omitting those that the settings section shows.
 pub(super) fn at_step(plan: &Document, step: &Step) -> Option<String> {
     let shown = plan.shown_settings(step).into_iter().map(|change| code(change.key));
     possible_change(plan, step, &shown.collect())
 }
 
-/// The same for a graph, which has no such section.
+/// Describes all of a step's setting changes, for a graph, which has no settings section.
 pub(super) fn in_full(plan: &Document, step: &Step) -> Option<String> {
     let all = plan.settings().unwrap_or_default().iter();
     let own = all.filter(|settings| settings.member == step.action.member && step.op().starts());
@@ -115,13 +123,16 @@ pub(super) fn in_full(plan: &Document, step: &Step) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join("; "))
 }
 
-/// The table of members has the name and the URLs. This names no value, because nothing can tell for sure which values
-/// are secret.
+/// Names the settings that a step may set or remove, other than those in `shown`.
+///
+/// Values are left out, because secrets cannot be detected reliably. The member's name and URLs are in the table of
+/// members.
 fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Option<String> {
     let topology = &plan.topology;
     if !step.op().applies_settings() {
         return None;
     }
+
     let entry = plan.entry_for(step)?;
     let is_applied = match topology.driver.kind {
         DriverKind::Ssh if plan.settings().is_some() => false,
@@ -131,11 +142,13 @@ fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Op
     if !is_applied {
         return None;
     }
+
     let (mut set, mut removed) = (BTreeSet::new(), BTreeSet::new());
     for (name, value) in &entry.host.env {
         if value.is_empty() { &mut removed } else { &mut set }.insert(code(name));
     }
     set.extend(entry.own_listeners().map(|(name, _)| code(name)));
+
     // The record shows which settings change, unless they are secret.
     if plan.settings_base().is_some() {
         let changed: Vec<_> =
@@ -145,6 +158,7 @@ fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Op
         }
         removed.retain(|name| changed.contains(name));
     }
+
     let (set, removed, mut parts) = (&set - shown, &removed - shown, Vec::new());
     let joined = |names: BTreeSet<String>| Vec::from_iter(names).join(", ");
     if !set.is_empty() {
@@ -159,10 +173,12 @@ fn possible_change(plan: &Document, step: &Step, shown: &BTreeSet<String>) -> Op
     {
         parts.push("copies missing settings from a peer".into());
     }
+
     (!parts.is_empty()).then(|| parts.join(", and "))
 }
 
-/// A local process gets no other settings than the file's.
+/// Whether a step drops an existing member's settings that the file lacks. The `process` driver passes only the file's
+/// settings.
 pub(super) fn drops_others(plan: &Document, step: &Step) -> bool {
     plan.topology.driver.kind == DriverKind::Process
         && plan.purpose() != Purpose::Bootstrap
@@ -175,6 +191,7 @@ pub(super) fn not_compared(plan: &Document, reader: Reader) -> Option<Text> {
     if !plan.applyable || plan.settings().is_some() || plan.leaves_file_out() {
         return None;
     }
+
     let topology = &plan.topology;
     let has_settings = topology.members.iter().any(|entry| !settings_of(entry).is_empty());
     let can_refresh = topology.driver.capabilities().probes_hosts && reader == Reader::Operator;

@@ -39,24 +39,24 @@ pub fn status(live: &Observation, cluster: &str) -> Report {
     Status { warnings: Vec::new(), ..Status::new(live.clone(), Some(cluster)) }.report()
 }
 
-/// A live cluster and what is wrong with it. Every format and the exit code follow from this.
+/// A live cluster and its problems. Every output format of `status` and the exit code are derived from it.
 #[derive(Debug, Default)]
 pub(crate) struct Status {
     pub live: Observation,
     /// The cluster's name in the topology file.
     name: Option<String>,
-    /// The worst first. Empty: the cluster is healthy.
+    /// The problems, worst first. Empty if the cluster is healthy.
     pub findings: Vec<Finding>,
-    /// What will go wrong later. The cluster is still healthy.
+    /// Warnings about future problems. They do not make the cluster unhealthy.
     pub warnings: Vec<Finding>,
     pub data: Comparison,
-    /// Absent without `--check-data`.
+    /// The result of `--check-data`, or `None` without that flag.
     pub verification: Option<Verification>,
     databases: Databases,
     pub broken_links: Vec<BrokenLink>,
     pub certificates: Certificates,
     pub last_outcome: ApplyOutcome,
-    /// Empty without `--hosts`.
+    /// The status of each member's host. Empty without `--hosts`.
     pub hosts: Vec<HostStatus>,
 }
 
@@ -71,7 +71,7 @@ impl Status {
         }
     }
 
-    /// Adds what a comparison of the members' data found.
+    /// Adds the result of comparing the members' data, with an error if it has diverged.
     pub(crate) fn compared(mut self, data: Comparison) -> Self {
         if let Some(divergence) = data.by_majority() {
             let finding = divergence.finding(&self.live);
@@ -80,7 +80,7 @@ impl Status {
         Self { data, ..self }
     }
 
-    /// Adds what the hashes of all voters have shown.
+    /// Adds the result of comparing the hashes of all voters.
     pub(crate) fn verified(self, verification: Verification) -> Self {
         let status = self.compared(verification.comparison.clone());
         Self { verification: Some(verification), ..status }
@@ -96,7 +96,7 @@ impl Status {
         Self { certificates, ..self }
     }
 
-    /// Judges the certificates by another clock than this machine's.
+    /// Recomputes the certificate warnings for the given time, instead of this machine's clock.
     pub(crate) fn judge_certificates_at(&mut self, time: String) {
         let by_own_clock = self.certificates.warnings(&self.live);
         self.warnings.retain(|warning| !by_own_clock.contains(warning));
@@ -104,8 +104,9 @@ impl Status {
         self.warnings.extend(self.certificates.warnings(&then));
     }
 
-    /// Adds what was wrong only before the window of `doctor`: a member that keeps crashing is up at times. The helps
-    /// of those findings no longer apply.
+    /// Reports problems that were seen before `doctor`'s measurement window, but are gone now.
+    ///
+    /// A member that keeps crashing is up at times. The hints for those problems no longer apply, and are dropped.
     pub(crate) fn add_problems_before_window(&mut self, before: &Observation) {
         let mut past = troubles(before);
         past.retain(|then| self.findings.iter().all(|now| now.code != then.code));
@@ -115,6 +116,7 @@ impl Status {
         if past.is_empty() {
             return;
         }
+
         let finding = Finding::problem(
             "W0731",
             "the cluster's health has changed during the window",
@@ -126,7 +128,7 @@ impl Status {
         self.findings.push(finding);
     }
 
-    /// What a plan would know of the cluster besides its members.
+    /// Returns the evidence in this status, in the form that the planner takes.
     pub(crate) fn evidence(&self) -> Evidence {
         Evidence {
             data: self.data.clone(),
@@ -137,7 +139,7 @@ impl Status {
         }
     }
 
-    /// Plans each command that the helps offer, also those of the risks that the hosts show.
+    /// Checks each command in the hints by planning it, including the hints for risks found on the hosts.
     pub(crate) fn check_advice(
         &mut self,
         topology: &Topology,
@@ -162,11 +164,13 @@ impl Status {
         Self { hosts: HostStatus::all(&self.live, hosts), ..self }
     }
 
-    /// Puts the causes that the hosts show in the place of the guesses. A cluster without a quorum is left with one remedy.
+    /// Replaces the generic findings about members that are down with the causes found on the hosts. Also drops the
+    /// generic hints for a lost quorum, so that only one remedy remains.
     pub(crate) fn explain(&mut self, verdict: &HostVerdict, severity: Severity) {
         if verdict.incidents.is_empty() {
             return;
         }
+
         let live = &self.live;
         let explained = verdict.explained.iter().filter_map(|id| live.member(*id));
         let mut guesses: Vec<_> = explained.clone().map(|member| down(live, member)).collect();
@@ -175,18 +179,22 @@ impl Status {
         for found in [&mut self.findings, &mut self.warnings] {
             found.retain(|finding| !guesses.contains(finding));
         }
+
         for finding in self.findings.iter_mut().filter(|it| code::NO_QUORUM.contains(&&*it.code)) {
             finding.help.clear();
         }
+
         let causes = verdict.incidents.iter().map(|it| Finding { severity, ..it.finding.clone() });
         self.findings.extend(causes);
     }
 
-    /// Drops the general hints for the members that an unfinished apply must bring back, and the differences from the file.
+    /// Drops the generic hints for members that an unfinished apply must bring back, and the warning about differences
+    /// from the file.
     pub(crate) fn defer_to(&mut self, apply: &UnfinishedApply) {
         if !apply.exists() {
             return;
         }
+
         for member in self.live.members.iter().filter(|it| apply.decides_for(it.name.as_slice())) {
             let guess = down(&self.live, member);
             for finding in self.findings.iter_mut().filter(|it| it.message == guess.message) {
@@ -194,6 +202,7 @@ impl Status {
                 finding.help.retain(|help| help.hint().runs(Verb::Doctor));
             }
         }
+
         self.warnings.retain(|warning| warning.code != code::OTHER_MEMBERS);
     }
 
@@ -213,6 +222,7 @@ impl Status {
             ("id", live.cluster_id.into()),
             ("seen", (&live.observed_at).into()),
         ];
+
         let is_new =
             |it: &Finding| findings.iter().chain(&self.warnings).all(|own| own.code != it.code);
         let unfinished =
@@ -222,10 +232,12 @@ impl Status {
             strangers.map(|url| format!("{} leads to {}.", code(url), live.stranger(url)).into());
         let verdict =
             self.verification.as_ref().map(|verification| verification.verdict(live).into());
+
         let mut sorted: Vec<_> = live.members.iter().collect();
         // As in a plan: m2 before m10.
         sorted.sort_by_cached_key(|member| (member.to_string().len(), member.to_string()));
         let more = [databases::section(&sorted, &self.databases), hosts::section(&self.hosts)];
+
         Report {
             subject: subject(cluster, &findings),
             facts: facts.into(),
@@ -240,14 +252,15 @@ impl Status {
     }
 }
 
-/// The remedy of an incident was planned for the hosts as they will be after its repairs.
+/// Checks the commands in the findings' hints by planning them. Skips incidents, whose remedies were already planned
+/// for the hosts as they will be after the repairs.
 pub(super) fn check_advice(findings: &mut [Finding], advisor: Advisor<'_>, incidents: &[Incident]) {
     advisor.check(findings, |finding| {
         incidents.iter().all(|it| it.finding.message != finding.message)
     });
 }
 
-/// What is wrong with a live cluster, and then with its members.
+/// Returns the problems of the cluster as a whole, and then a finding for each member that is down.
 pub(super) fn problems(live: &Observation) -> Vec<Finding> {
     let troubles = troubles(live).into_iter();
     let troubles = troubles.map(Finding::into_error);
@@ -279,6 +292,7 @@ fn members(live: &Observation, members: &[&LiveMember]) -> Section {
         ];
         Row::new(Sign::Same, cells)
     });
+
     let numbers = ["etcd", "database", "behind"];
     Section::table("Members", &["member", "client URL", "state"], &numbers, rows)
 }

@@ -1,4 +1,4 @@
-//! What is done, in order, and how many voters may fail meanwhile.
+//! The table of a plan's steps, with the number of voters that may fail during each.
 
 use crate::base::amount::Size;
 use crate::base::text::Text;
@@ -12,7 +12,8 @@ use crate::plan::{Performer, Plan, Step};
 use crate::report::effects::Effects;
 use crate::report::{Column, Depth, Reader, Row, Section, Sign, code, notes};
 
-/// The table of steps. Each row shows the lowest standing during its step, and has its effects below it.
+/// Builds the table of steps. Each row shows the lowest fault tolerance during its step, with the side effects below
+/// it.
 pub(super) fn steps(plan: &Document, reader: Reader, depth: Depth) -> Option<Section> {
     let (first, last) = (plan.steps.first()?, plan.steps.last()?);
     let moment = |when: &str| Row::new(Sign::Same, ["", when]);
@@ -23,20 +24,24 @@ pub(super) fn steps(plan: &Document, reader: Reader, depth: Depth) -> Option<Sec
         Purpose::RollBack | Purpose::Destroy => vec![moment("now").at(plan.base.standing())],
         Purpose::Bootstrap => Vec::new(),
     };
+
     let remark = |words: Text| Row::new(Sign::Same, ["".into(), words]);
     if !rows.is_empty() {
         rows.extend(notes::before_steps(plan, reader, depth).into_iter().map(remark));
     }
+
     let mut effects = Effects::new(plan, reader, depth);
     for step in &plan.steps {
         let row = Row::new(sign(step), [step.id.into(), checked_title(plan, step)]).at(step.lowest);
         rows.push(Row { reasons: reasons(plan, step), ..row });
         rows.extend(effects.lines(step).into_iter().map(remark));
     }
+
     if last.after != last.lowest || !effects.footnotes.is_empty() {
         rows.push(moment("afterwards").at(last.after));
     }
     rows.extend(effects.footnotes.into_iter().map(|words| remark(words.into())));
+
     let columns = vec![Column::Number(""), Column::Text("step")];
     Some(Section { title: "Steps", depth: Depth::Normal, columns, rows })
 }
@@ -47,6 +52,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     let runs = |version| live.is_some_and(|live| live.version == version);
     let member = member(plan, step, live);
     let copied_ahead = copied_ahead(plan, step);
+
     let what = match step.op() {
         Op::AddLearner { .. } => format!("add {member} as a learner"),
         Op::Promote => format!("promote {member} when it is in sync"),
@@ -92,6 +98,7 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
         }
         Op::CancelDowngrade => "cancel the downgrade".to_owned(),
     };
+
     if let Some((_, host)) = copied_ahead.filter(|(before, _)| *before == step.id) {
         return format!("copy the data of {member} to {}, then {what}", code(&host)).into();
     }
@@ -99,14 +106,15 @@ pub fn title(plan: &Plan, step: &Step) -> Text {
     format!("{what}{by_hand}").into()
 }
 
-/// If not, the host is from `host.address`, which is easily forgotten when an entry is edited.
+/// Whether `host` appears in the URLs of the step's entry, or there is no entry. Otherwise the host comes from
+/// `host.address`, which is easily forgotten when an entry is edited.
 fn is_in_urls(plan: &Plan, step: &Step, host: &str) -> bool {
     let Some(entry) = plan.topology.member(&step.action.member) else { return true };
     entry.peer_urls.iter().chain(&entry.client_urls).any(|url| url.host() == host)
 }
 
-/// What was measured of a member's database. After a compaction, the expected size is only a guess. Otherwise it is the
-/// space in use.
+/// Formats a member's database size, and the space in use, for a defragmentation's title. The space in use is omitted
+/// if the plan compacts, because `expected` is then only a guess.
 fn sizes(plan: &Plan, live: Option<&LiveMember>, expected: Option<Size>) -> Option<String> {
     let size = live?.db_size?;
     let compacts = plan.steps.iter().any(|step| matches!(step.op(), Op::Compact { .. }));
@@ -161,7 +169,7 @@ fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
     [Text::from(&step.reason)].into_iter().chain(order).collect()
 }
 
-/// [`title`], by what the plan has seen on the hosts.
+/// Like [`title`], but says "rename" if the plan's view of the hosts shows that the step keeps the data.
 pub(crate) fn checked_title(plan: &Document, step: &Step) -> Text {
     if plan.relocated_by(step).is_none() {
         return title(plan, step);

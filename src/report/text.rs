@@ -21,15 +21,17 @@ pub(super) const STRONG: Ink = PLAIN.bold();
 const FAINT: Ink = PLAIN.dimmed();
 pub(super) const CAUTION: Ink = AnsiColor::Yellow.on_default().bold();
 
-/// Writes the report at the given level of detail.
+/// Renders a report for a terminal, at the given level of detail.
 pub fn text(report: &Report, depth: Depth) -> String {
     let mut page = vec![paint(STRONG, &bare(&report.subject))];
     let facts = report.facts.iter().skip(1).filter(|_| depth == Depth::Verbose);
     page.extend(facts.map(|(name, fact)| paint(FAINT, &format!("  {name} {}", fact.as_str()))));
+
     for section in report.sections.iter().filter(|section| section.depth <= depth) {
         page.push(String::new());
         page.extend(table(section, depth));
     }
+
     let findings = match depth {
         Depth::Normal => without_repeats(&report.findings),
         Depth::Verbose => report.findings.clone(),
@@ -38,6 +40,7 @@ pub fn text(report: &Report, depth: Depth) -> String {
         page.push(String::new());
         page.extend(self::finding(label(finding.severity), finding));
     }
+
     page.push(String::new());
     page.push(paint(STRONG, report.headline.as_str()));
     page.extend(report.notes.iter().flat_map(|note| paragraph("", PLAIN, note)));
@@ -50,6 +53,7 @@ pub(super) fn table(section: &Section, depth: Depth) -> Vec<String> {
     // The lines of a diff are copied into files, so they stay whole.
     let room = if section.columns.len() == 1 { usize::MAX } else { WIDTH - 2 };
     let mut rows = aligned(&section, room, paint).into_iter();
+
     // The title shares the line of the headings if it fits, and goes above them otherwise.
     let headings: String = rows.next().into_iter().flatten().collect();
     let room = 2 + headings.len() - headings.trim_start().len();
@@ -59,6 +63,7 @@ pub(super) fn table(section: &Section, depth: Depth) -> Vec<String> {
         Some(space @ 2..) => vec![format!("{title}{}{headings}", " ".repeat(space))],
         _ => vec![title, format!("{}{headings}", " ".repeat(room))],
     };
+
     for ((row, cells), remarks) in section.rows.iter().zip(rows).zip(remarks) {
         lines.extend(cells.iter().map(|line| format!("  {line}")));
         lines.extend(remarks.iter().flat_map(|remark| paragraph(BELOW_ROW, PLAIN, remark)));
@@ -68,7 +73,7 @@ pub(super) fn table(section: &Section, depth: Depth) -> Vec<String> {
     lines
 }
 
-/// What is wrong, as in `Refused: removing m2 would lose quorum  [E0310]`, with the evidence and the help below.
+/// Renders a finding, as in `Refused: removing m2 would lose quorum  [E0310]`, with its evidence and hints below.
 pub(super) fn finding(label: &str, finding: &Finding) -> Vec<String> {
     let message = finding.message.as_str();
     let ink = if finding.severity == Severity::Warning { CAUTION } else { ALARM };
@@ -77,6 +82,7 @@ pub(super) fn finding(label: &str, finding: &Finding) -> Vec<String> {
         Some(rest) => paint(ink, label) + &paint(STRONG, rest),
         None => paint(STRONG, &line),
     });
+
     let below = explanation(finding);
     lines.chain(below.iter().flat_map(|line| paragraph("  ", evidence(line), line))).collect()
 }
@@ -90,7 +96,7 @@ fn evidence(line: &Text) -> Ink {
     }
 }
 
-/// The lines of a paragraph, painted.
+/// Wraps a paragraph, and colors each line.
 pub(super) fn paragraph(margin: &str, ink: Ink, text: &Text) -> Vec<String> {
     wrap(margin, text).into_iter().map(|line| paint(ink, &line)).collect()
 }

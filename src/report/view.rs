@@ -1,4 +1,4 @@
-//! What the output formats need of a plan. Each part is made only when a format asks for it.
+//! A view of a plan for the output formats. Each part is built only when a format asks for it.
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::report::plan::{STATE, for_reader};
 use crate::report::steps::checked_title;
 use crate::report::{Depth, Reader, Report, Section, members, recorded_settings, settings, title};
 
-/// A plan of any format.
+/// A plan in either stored format: the current one, or format 1.
 #[derive(Clone, Debug)]
 pub(crate) enum PlanView {
     Current(Box<Document>),
@@ -59,7 +59,7 @@ impl PlanView {
         }
     }
 
-    /// The JSON on one line.
+    /// Returns the plan as JSON on a single line.
     pub(crate) fn json_line(&self) -> String {
         match self {
             Self::Current(plan) => serde_json::to_string(plan).unwrap_or_default(),
@@ -100,8 +100,10 @@ pub(crate) fn of_file(planned: &Planned, reader: Reader, depth: Depth) -> Report
     planned.as_ref().map_or_else(Report::clone, |plan| plan.report(reader, depth))
 }
 
+/// Builds a plan's report, including its changes of version and settings.
 fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
     let mut report = for_reader(plan, reader, depth);
+
     // The change comes first. Where members join, leave or move, their settings only follow from that.
     let changes_members =
         plan.summary.add + plan.summary.destroy > 0 || members::difference(plan).is_some();
@@ -110,6 +112,7 @@ fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
     report
         .sections
         .splice(place..place, members::versions(plan).into_iter().chain(settings::section(plan)));
+
     // In an outage, nothing must follow the note that says so.
     if plan.steps.is_empty() && report.fact(STATE).is_none() {
         report.notes.extend(settings::not_compared(plan, reader));
@@ -118,6 +121,7 @@ fn whole_report(plan: &Document, reader: Reader, depth: Depth) -> Report {
     report
 }
 
+/// Returns a plan's graph, with each step's side effects in its title.
 fn whole_graph(plan: &Document) -> Vec<GraphStep> {
     let effects = Effects::new(plan, Reader::Operator, Depth::Normal);
     let steps = graph(plan).into_iter().zip(&plan.steps).map(|(shown, step)| {

@@ -1,4 +1,4 @@
-//! The settings that `adopt` has found on the hosts. It offers them as a comment, for those who want them in the file.
+//! Collects the settings that `adopt` finds on the hosts. It writes them as comments, which the operator can uncomment.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -11,7 +11,8 @@ use crate::report::adopt::settings::{HostEnv, Variables};
 use crate::topology::identity;
 
 impl HostEnv {
-    /// What the hosts have besides the `recorded` settings. A plan finds nothing to change in these.
+    /// Returns the settings in effect on the hosts, other than the `recorded` ones. Adding them to the file changes no
+    /// host.
     pub(super) fn on_hosts(
         live: &Observation,
         hosts: &Sites,
@@ -27,6 +28,7 @@ impl HostEnv {
             variables
         };
         let mut found = Self::new(live.members.iter().map(|it| (it.id, of_member(it))).collect());
+
         // Paths and URLs often differ only by the member's name or address.
         let general = live.members.iter().map(|member| {
             let own = found.own.get(&member.id).into_iter().flatten();
@@ -37,6 +39,7 @@ impl HostEnv {
             )
         });
         let shared = Self::new(general.collect::<BTreeMap<_, _>>()).shared;
+
         for own in found.own.values_mut() {
             own.retain(|(name, _)| shared.iter().all(|(other, _)| other != name));
         }
@@ -45,7 +48,7 @@ impl HostEnv {
     }
 }
 
-/// The settings of etcd that a member runs with, and keeps at its next start.
+/// Returns the etcd settings that a member runs with and keeps at its next start, if the file can express them.
 fn in_effect(facts: &HostFacts) -> Variables {
     let next = facts.settings().unwrap_or_default();
     let kept = facts.running().into_iter().flatten().filter(|(key, value)| {
@@ -58,7 +61,7 @@ fn in_effect(facts: &HostFacts) -> Variables {
     kept.map(|(key, value)| (key.to_string(), value.clone())).collect()
 }
 
-/// A value with `${name}` and `${address}` in the place of the member's own.
+/// Replaces the member's name and address in a value with `${name}` and `${address}`.
 fn generalized(value: &str, member: &LiveMember, route: &Route) -> String {
     let with_name = |text: &str| {
         member
@@ -66,6 +69,7 @@ fn generalized(value: &str, member: &LiveMember, route: &Route) -> String {
             .as_ref()
             .map_or_else(|| text.to_owned(), |name| text.replace(&**name, "${name}"))
     };
+
     let address = member.peer_urls.first_host();
     if route.aliases.contains_key(&member.id) || address.parse::<Ipv4Addr>().is_err() {
         return with_name(value);

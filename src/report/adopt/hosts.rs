@@ -1,4 +1,4 @@
-//! The driver and the `host` fields of an adopted file: those that cannot be discovered automatically, and the settings.
+//! Writes the `driver` and `host` sections of an adopted file: the settings, and the fields that cannot be discovered.
 
 use std::collections::BTreeSet;
 
@@ -30,16 +30,19 @@ impl File {
         }
     }
 
+    /// Writes the top-level `host` section, with the `offered` settings commented out.
     pub(super) fn shared_host(&mut self, hosts: &Sites, recorded: &HostEnv, offered: &HostEnv) {
         let shared = shared_needs(hosts);
         let all = hosts.0.iter().filter_map(|site| site.facts().ok());
         let not_understood = all.into_iter().find_map(|facts| facts.not_understood.as_ref());
         let has_section =
             !shared.is_empty() || not_understood.is_some() || !recorded.shared.is_empty();
+
         if !offered.shared.is_empty() || offered.own.values().any(|own| !own.is_empty()) {
             self.line("# To manage the hosts' settings here, uncomment them. Then run apply once before you commit the file:");
             self.line("# it only records them. Without that record, a pull request would restart every member.");
         }
+
         if has_section {
             self.line("host:");
         } else if hosts.0.is_empty() {
@@ -52,12 +55,14 @@ impl File {
             self.comment("  ", format!("{}: {}", why.file, why.why));
             self.line("  settings: check");
         }
+
         if !recorded.shared.is_empty() {
             self.line("  env:                            # as an earlier apply recorded them");
         }
         for (name, value) in &recorded.shared {
             self.line(&format!("    {name}: {}", scalar(value)));
         }
+
         let headings = [(!has_section, "# host:"), (recorded.shared.is_empty(), "#   env:")];
         for (_, heading) in
             headings.iter().filter(|(lacks, _)| *lacks && !offered.shared.is_empty())
@@ -86,6 +91,7 @@ impl File {
             own.map(|(name, value)| field((name, value))).collect::<Vec<_>>()
         });
         self.own_host(alias.into_iter().chain(own).map(field).collect(), recorded, offered);
+
         match facts {
             Some(Ok(facts)) => {
                 if let Some(server) = &facts.api_server {
@@ -101,7 +107,8 @@ impl File {
         }
     }
 
-    /// One line, unless the `offered` settings must be a comment among other fields.
+    /// Writes an entry's `host` mapping: on one line, or as a block if the commented-out `offered` settings are mixed
+    /// with other fields.
     fn own_host(&mut self, mut fields: Vec<String>, recorded: Vec<String>, offered: Vec<String>) {
         let env =
             |settings: Vec<String>| flow(settings.into_iter()).map(|env| format!("env: {env}"));
@@ -112,6 +119,7 @@ impl File {
                 .into_iter()
                 .for_each(|it| self.line(&format!("    {sign}host: {it}")));
         }
+
         self.line("    host:");
         let heading = if recorded.is_empty() { "# env:" } else { "env:" };
         let settings = recorded
@@ -154,6 +162,7 @@ fn description(facts: &HostFacts) -> String {
         (Supervisor::Engine(own), _) => own.name.clone(),
         (Supervisor::Unknown, _) => "no unit, static pod or container found".to_owned(),
     };
+
     if facts.data.is_guess {
         supervisor
     } else {
@@ -165,7 +174,7 @@ fn field((name, value): (&str, &str)) -> String {
     format!("{name}: {}", scalar(value))
 }
 
-/// A mapping on one line. `None`: it is empty.
+/// Formats fields as a one-line YAML mapping. Returns `None` if there are none.
 fn flow(fields: impl Iterator<Item = String>) -> Option<String> {
     let fields: Vec<_> = fields.collect();
     (!fields.is_empty()).then(|| format!("{{ {} }}", fields.join(", ")))

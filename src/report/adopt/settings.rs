@@ -15,7 +15,7 @@ use crate::topology::identity;
 
 pub(super) type Variables = BTreeSet<(String, String)>;
 
-/// `host.env` for all members, and for each of them.
+/// The `host.env` variables: those that all members share, and each member's own.
 #[derive(Default)]
 pub(super) struct HostEnv {
     pub shared: Variables,
@@ -23,7 +23,7 @@ pub(super) struct HostEnv {
 }
 
 impl HostEnv {
-    /// What all members have is shared.
+    /// Splits each member's variables into those that all members share, and the rest.
     pub(super) fn new(mut own: BTreeMap<MemberId, Variables>) -> Self {
         let shared = own.values().cloned().reduce(|all, next| &all & &next).unwrap_or_default();
         for variables in own.values_mut() {
@@ -32,10 +32,10 @@ impl HostEnv {
         Self { shared, own }
     }
 
-    /// The settings that an earlier apply has recorded. A file that lacks them would revert them.
+    /// Returns the settings that an earlier apply recorded. A file without them would revert them.
     ///
-    /// The file cannot repeat a secret or an unknown value. Others can write the record, so only the variables of etcd
-    /// and of Go are copied from it.
+    /// Fails with a warning if a setting cannot be copied, such as a secret or an unknown value. Others can write the
+    /// record, so only etcd's and Go's variables are accepted.
     pub(super) fn recorded(
         record: &GivenSettings,
         live: &Observation,
@@ -47,12 +47,14 @@ impl HostEnv {
             let written = written_on_host(member, hosts);
             let mut given = written.clone();
             given.extend(record.0.get(&member.id).cloned().unwrap_or_default());
+
             for (key, value) in &given {
                 let name = key.as_str();
                 let is_long_removed = value.as_deref() == Some("") && !written.contains_key(key);
                 if is_long_removed || identity(name).is_some() {
                     continue;
                 }
+
                 let is_of_go =
                     name.starts_with("GO") && name.bytes().all(|it| it.is_ascii_uppercase());
                 let is_plain = |value: &&String| {
@@ -64,11 +66,13 @@ impl HostEnv {
                 variables.insert((name.to_owned(), value.clone()));
             }
         }
+
         Ok(Self::new(own))
     }
 }
 
-/// The settings that a host knows to be etcdplan's. The record lacks them after a restore, or without the policy.
+/// Returns the settings that the host marks as written by etcdplan. The cluster's record lacks them after a restore, or
+/// without `policy.syncSettings`.
 fn written_on_host(member: &LiveMember, hosts: &Sites) -> BTreeMap<Key, Option<String>> {
     let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
     let host = facts.and_then(HostFacts::host_settings).unwrap_or_default();
@@ -78,7 +82,7 @@ fn written_on_host(member: &LiveMember, hosts: &Sites) -> BTreeMap<Key, Option<S
         .collect()
 }
 
-/// The recorded value must not undo what somebody has since set on the host.
+/// Whether a setting's current value differs from the recorded one. Copying the record would undo that edit.
 fn was_edited(key: &Key, recorded: &str, member: &LiveMember, hosts: &Sites) -> bool {
     let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
     let on_host = facts.and_then(HostFacts::settings).filter(|_| key.is_known());

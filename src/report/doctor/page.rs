@@ -1,6 +1,6 @@
-//! The diagnosis as a page: latencies against their limits, and bars of the space.
+//! Renders the result of `doctor` as an HTML page, with charts of latencies and of space usage.
 //!
-//! The charts are SVG with lengths in percent. The page's policy allows no `style` attribute.
+//! The charts are SVG with lengths in percent, because the Content Security Policy forbids `style` attributes.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::report::aligned::bare;
 use crate::report::html::{self, STYLE, inline, section};
 use crate::report::{Depth, counted};
 
-/// The scale of a latency is logarithmic, from this many times below its limit to as many above.
+/// The range of the logarithmic latency scale: from the limit divided by this factor, to the limit multiplied by it.
 const SPAN: f64 = 100.0;
 
 impl Checkup {
@@ -30,6 +30,7 @@ impl Checkup {
         let lists =
             lists.chain([tables::processes(seen), tables::events(seen), tables::databases(seen)]);
         let timings = Timing::all(seen);
+
         let body = html! {
             header {
                 p { "etcdplan doctor · " (inline(&self.subject)) }
@@ -50,6 +51,7 @@ impl Checkup {
                 span { "seen " code { (self.observed_at) } }
             }
         };
+
         let style = [STYLE, include_str!("page.css")].concat();
         html::page(&format!("{} · {headline}", bare(&self.subject)), &style, &body)
     }
@@ -80,7 +82,7 @@ fn latencies(timings: &[Timing]) -> Markup {
     } }
 }
 
-/// `10 ms`, or `150 ms to 330 ms` where the limit depends on the member.
+/// Formats a group's limit: `10 ms`, or `150 ms to 330 ms` if it depends on the member.
 fn limits(group: &[Timing]) -> String {
     let all = || group.iter().map(|timing| timing.limit);
     let mut ends: Vec<_> = all().min().into_iter().chain(all().max()).map(latency).collect();
@@ -88,12 +90,14 @@ fn limits(group: &[Timing]) -> String {
     ends.join(" to ")
 }
 
+/// Draws a latency's bars, from the median to the 99th percentile, against its limit.
 fn ranges(timing: &Timing) -> Markup {
     let place = |time: Duration| {
         let decades = time.div_duration_f64(timing.limit).log(SPAN);
-        // A limit of zero gives no number.
+        // A limit of zero can give NaN.
         if decades.is_nan() { 0.0 } else { 50.0 + 50.0 * decades.clamp(-1.0, 1.0) }
     };
+
     let range = |times: Option<Spread>, y: &str, class: &str| {
         let Some(times) = times else { return html! {} };
         let state = match timing.severity_of(times) {
@@ -103,6 +107,7 @@ fn ranges(timing: &Timing) -> Markup {
         };
         html! { line class={ (class) " " (state) } x1=(percent(place(times.median))) x2=(percent(place(times.end()))) y1=(y) y2=(y) {} }
     };
+
     html! { svg aria-hidden="true" {
         rect.beyond x="50%" width="50%" height="100%" {}
         @for x in ["25%", "75%"] { line.tick x1=(x) x2=(x) y2="100%" {} }
@@ -117,6 +122,7 @@ fn space(keys: &Keyspace) -> Markup {
     let rows = [("all keys".to_owned(), keys.total)]
         .into_iter()
         .chain(prefixes.map(|prefix| (tables::name(prefix), prefix.usage)));
+
     html! { section {
         h2 { "Space by prefix" }
         p.legend { "Blue is the current values, and amber their history. Each prefix includes the longer ones." }
@@ -143,6 +149,7 @@ fn bar(usage: Usage, total: Usage) -> Markup {
             u16::try_from(bytes.saturating_mul(1000) / total.bytes().max(1)).unwrap_or_default();
         percent(f64::from(per_mille) / 10.0)
     };
+
     html! { svg aria-hidden="true" {
         rect.live y="25%" width=(share(usage.live_bytes)) height="50%" {}
         rect.history x=(share(usage.live_bytes)) y="25%" width=(share(usage.history_bytes)) height="50%" {}

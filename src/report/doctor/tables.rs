@@ -13,25 +13,26 @@ use crate::evidence::keyspace::{Keyspace, NamedUsage, Usage};
 use crate::evidence::speed::Counter;
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 
-/// How many prefixes and keys are shown without `-v`.
+/// The most prefixes to show without `-v`.
 const PREFIXES: usize = 10;
+/// The most keys to show in each list without `-v`.
 const KEYS: usize = 5;
 
-/// One kind of time on one member, or between two.
+/// One latency measurement, of a member or of a link between two members.
 pub(super) struct Timing {
     pub kind: &'static str,
     pub subject: String,
     pub now: Option<Spread>,
     pub since_start: Option<Spread>,
     pub limit: Duration,
-    /// That of the finding about it. Colours follow this, so that they agree with the words.
+    /// The severity of the finding about this latency. It sets the colors, so that they agree with the findings.
     severity: Option<Severity>,
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Spread {
     pub median: Duration,
-    /// Absent if there are too few samples.
+    /// The 99th percentile, or `None` if there are too few samples.
     pub p99: Option<Duration>,
 }
 
@@ -46,7 +47,7 @@ impl Spread {
 }
 
 impl Timing {
-    /// All of them, grouped by kind, so that members can be compared.
+    /// Returns all measured latencies, grouped by kind so that members can be compared.
     pub(super) fn all(seen: &Examination) -> Vec<Self> {
         let mut all = Vec::new();
         for operation in DiskOperation::ALL {
@@ -59,6 +60,7 @@ impl Timing {
                 severity: operation.severity(seen, member),
             }));
         }
+
         all.extend(links(seen).iter().filter_map(|link| {
             Some(Self {
                 kind: "round trip",
@@ -69,6 +71,7 @@ impl Timing {
                 severity: link.severity(),
             })
         }));
+
         all.extend(seen.members.iter().filter_map(|member| {
             Some(Self {
                 kind: "linearizable read",
@@ -79,16 +82,18 @@ impl Timing {
                 severity: read_severity(seen, member),
             })
         }));
+
         all
     }
 
-    /// The verdict belongs to the slower of a row's two figures, and to any that is beyond the limit.
+    /// Returns the severity to show for one of a row's two figures. Only the slower figure, and any above the limit,
+    /// gets one.
     pub(super) fn severity_of(&self, times: Spread) -> Option<Severity> {
         let slower = self.now.into_iter().chain(self.since_start).map(Spread::end).max();
         self.severity.filter(|_| times.end() > self.limit || Some(times.end()) == slower)
     }
 
-    /// `0.5 / 1.9 ms`, in the unit of the larger figure.
+    /// Formats the median and the 99th percentile as a cell, such as `0.5 / 1.9 ms`.
     pub(super) fn cell(&self, times: Option<Spread>) -> Cell {
         let Some(times) = times else { return "-".into() };
         let mut text = latency(times.median);
@@ -100,21 +105,24 @@ impl Timing {
     }
 }
 
-/// With `-v` all tables, and otherwise those that bear on a problem.
+/// Selects the tables to print: all with `-v`, and otherwise those relevant to a problem or to a backup.
 pub(super) fn chosen(seen: &Examination, problems: &[Finding], depth: Depth) -> Vec<Section> {
     let is_verbose = depth == Depth::Verbose;
     let bears_on = |codes: &[&str]| {
         is_verbose || problems.iter().any(|problem| codes.iter().any(|code| problem.code == *code))
     };
+
     let mut tables = vec![latencies(seen, depth)];
     tables.extend(bears_on(&["W0713", "W0716"]).then(|| events(seen)));
     tables.extend(bears_on(&["W0717", "W0718", "W0719"]).then(|| processes(seen)));
-    // `status` reports a database that is full or nearly so, and the prefixes say with what.
+
+    // `status` reports a full or nearly full database, and the prefixes show what fills it.
     let is_filling = !problems.is_empty()
         && seen.databases().any(|(_, database)| {
             database.quota_bytes.is_some_and(|quota| database.file_bytes > quota / 2)
         });
     tables.extend((is_filling || bears_on(&["W0723"])).then(|| databases(seen)));
+
     if let Some(keys) = &seen.keyspace {
         let is_backup = seen.members.is_empty();
         tables.extend(
@@ -124,6 +132,7 @@ pub(super) fn chosen(seen: &Examination, problems: &[Finding], depth: Depth) -> 
         tables.extend((is_backup || is_verbose).then(|| largest_keys(keys, depth)));
         tables.extend(bears_on(&["W0720"]).then(|| most_rewritten_keys(keys, depth)));
     }
+
     tables.retain(|table| !table.rows.is_empty());
     tables
 }
@@ -136,6 +145,7 @@ fn latencies(seen: &Examination, depth: Depth) -> Section {
         {
             continue;
         }
+
         rows.extend(group.iter().enumerate().map(|(index, timing)| {
             let kind = if index == 0 { timing.kind } else { "" };
             let (now, all) = (timing.cell(timing.now), timing.cell(timing.since_start));
@@ -144,6 +154,7 @@ fn latencies(seen: &Examination, depth: Depth) -> Section {
             Row::new(Sign::Same, cells)
         }));
     }
+
     let numbers = ["now", "since start", "limit"];
     Section::table("Latency: median / p99", &["kind", "member"], &numbers, rows)
 }
@@ -162,6 +173,7 @@ pub(super) fn processes(seen: &Examination) -> Section {
         ];
         Row::new(Sign::Same, cells)
     });
+
     let numbers = ["CPU", "memory", "files", "watchers", "reads/s", "logins/s"];
     Section::table("Processes", &["member"], &numbers, rows)
 }
@@ -180,6 +192,7 @@ pub(super) fn events(seen: &Examination) -> Section {
         ];
         Row::new(Sign::Same, cells)
     });
+
     let numbers = ["uptime", "elections", "failed", "pending", "slow applies", "slow watchers"];
     Section::table("Load: in the window / since start", &["member"], &numbers, rows)
 }
@@ -197,6 +210,7 @@ pub(super) fn databases(seen: &Examination) -> Section {
         ];
         Row::new(Sign::Same, cells)
     });
+
     let numbers = ["size", "free", "quota", "keys", "revision", "compacted"];
     Section::table("Databases", &["member"], &numbers, rows)
 }
@@ -213,6 +227,7 @@ pub(super) fn shown_prefixes(keys: &Keyspace, depth: Depth) -> Vec<&NamedUsage> 
         shown.sort_by_key(|prefix| Reverse(share(prefix.usage)));
         shown.truncate(PREFIXES);
     }
+
     shown.sort_by_key(|prefix| (Reverse(prefix.usage.bytes()), &prefix.name));
     shown
 }
@@ -223,6 +238,7 @@ fn prefixes(keys: &Keyspace, depth: Depth) -> Section {
             (Size(usage.live_bytes).to_string(), Size(usage.history_bytes).to_string());
         [usage.keys.to_string(), live, usage.history_revisions.to_string(), history, name]
     };
+
     let shown =
         shown_prefixes(keys, depth).into_iter().map(|prefix| row(name(prefix), prefix.usage));
     let rows = [row("all keys".to_owned(), keys.total)].into_iter().chain(shown);
@@ -247,7 +263,7 @@ pub(super) fn most_rewritten_keys(keys: &Keyspace, depth: Depth) -> Section {
     with_names("Most rewritten keys", &["old revisions", "history"], rows)
 }
 
-/// What the tables do not say.
+/// Returns closing sentences about the measurement window, the snapshot, the leases and auto-compaction.
 pub(super) fn summary(seen: &Examination) -> Vec<Text> {
     let window = seen.window_seconds.map(|seconds| format!("The window was {seconds} s."));
     let snapshot = seen.keyspace.as_ref().map(|keys| {
@@ -255,6 +271,7 @@ pub(super) fn summary(seen: &Examination) -> Vec<Text> {
         let (source, size, free) = (code(keys.source.as_str()), Size(keys.file_bytes), Size(keys.free_bytes));
         format!("The keys are those of {source} at revision {}, {compacted}. The snapshot is {size}, of which {free} are free.", keys.revision)
     });
+
     let leases = seen.leases.map(|leases| {
         let unused = seen
             .keyspace
@@ -264,10 +281,12 @@ pub(super) fn summary(seen: &Examination) -> Vec<Text> {
         let unused = unused.map(|unused| format!(", {unused} of them without a key"));
         format!("The database has {leases}{}.", unused.unwrap_or_default())
     });
+
     let retention = seen.auto_compaction();
     let retention = retention.map(|value| {
         format!("Auto-compaction is configured with a retention of {}.", code(value.as_str()))
     });
+
     [window, snapshot, leases, retention].into_iter().flatten().map(Text::from).collect()
 }
 
@@ -279,7 +298,7 @@ fn first(keys: &[NamedUsage], depth: Depth) -> impl Iterator<Item = &NamedUsage>
     keys.iter().take(if depth == Depth::Verbose { usize::MAX } else { KEYS })
 }
 
-/// A name can have any length, so it comes after the numbers.
+/// Builds a table with the name in the last column, after the numbers, because a name can be of any length.
 fn with_names<const N: usize>(
     title: &'static str,
     numbers: &[&'static str],

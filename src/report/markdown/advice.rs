@@ -8,7 +8,7 @@ use crate::base::text::Text;
 use crate::config::Key;
 use crate::report::evidence;
 
-/// The flags that a field of the file can stand in for.
+/// The flags that have an equivalent field in the topology file, each with that field.
 const FIELDS: [(&str, &str); 6] = [
     ("endpoints", "connect.endpoints"),
     ("cacert", "connect.caFile"),
@@ -18,14 +18,15 @@ const FIELDS: [(&str, &str); 6] = [
     ("step-timeout", "policy.stepTimeout"),
 ];
 
-/// The lines below a finding's message. Help that needs a command line may be the only way out, so it stays, and says
-/// what it needs.
+/// Returns the lines below a finding's message, adapted for a reviewer. A hint that needs a command line may be the
+/// only way out, so it is kept and labeled.
 pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
     let help = finding.help.iter().map(|help| {
         // The workflow's own command line is wrong.
         if finding.code == USAGE {
             return format!("help: {}", help.as_str());
         }
+
         let help = for_reviewer(help);
         if help.0.iter().any(needs_command_line) {
             format!("help (needs a manual run, a pull request cannot do this): {help}")
@@ -36,6 +37,7 @@ pub(super) fn explanation(finding: &Finding) -> Vec<Text> {
     evidence(finding).chain(help.map(Text::from)).collect()
 }
 
+/// Rewrites a hint to name fields of the file instead of flags, where possible.
 fn for_reviewer(help: &Text) -> Markup {
     let Markup(mut parts) = Markup::from(&match Remedy::stored_as(help) {
         Some(Remedy::LookElsewhere) => {
@@ -44,13 +46,15 @@ fn for_reviewer(help: &Text) -> Markup {
         Some(Remedy::NameKeyPair) => "name both: `connect.certFile` and `keyFile`".into(),
         _ => help.clone(),
     });
-    // After an edit of the file, the push plans again.
+
+    // Drop a final `plan` command: pushing the edited file plans again.
     if let [.., Part::Field(_), Part::Prose(lead_in), last] = &mut parts[..]
         && only_plans(last)
     {
         *lead_in = lead_in.trim_end_matches([':', ' ']).to_owned();
         parts.pop();
     }
+
     for part in &mut parts {
         if let Part::Flag { name, rest } = part
             && rest.is_empty()

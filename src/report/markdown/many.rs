@@ -1,5 +1,5 @@
-//! One comment for many files. If not everything fits, the room goes to the markers, then to the table, and then to the
-//! reports, each time to the worst clusters first.
+//! Renders the plans of several files as one comment. If not everything fits, markers have priority, then the table,
+//! then the reports. Within each, the worst clusters come first.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +8,15 @@ use crate::report::overview::{self, Cluster, Group, Overview};
 use crate::report::plan::{CHANGE, CLUSTER, FILE};
 use crate::report::{Planned, Reader, counted};
 
-/// Room for the heading, the heads of the tables, the fold, and the warning about what is not shown, in bytes.
+/// The bytes reserved for the heading, the table headers, the `<details>` tags, and the notice about omissions.
 const FRAME: usize = 2200;
 
-/// What the comment has of a group.
+/// The part of a group of clusters that fits into the comment.
 struct Excerpt<'o> {
     group: &'o Group,
-    /// How many of its clusters have a row.
+    /// How many of the group's clusters have a row in the table.
     listed: usize,
-    /// How many of those the report is for. Only they get an id.
+    /// How many of the listed clusters the report covers. Only they get a change id.
     shown: usize,
     report: String,
 }
@@ -43,6 +43,7 @@ pub(crate) fn markdown_overview(files: &[Planned]) -> String {
         }
         if group.is_unchanged() { &mut folded_reports } else { &mut reports }.push_str(report);
     }
+
     let [rows, folded_rows] = [rows, folded_rows].map(|rows| {
         if rows.is_empty() { String::new() } else { table(&overview::table(rows)) + "\n" }
     });
@@ -50,6 +51,7 @@ pub(crate) fn markdown_overview(files: &[Planned]) -> String {
     let mut comment: String = markers.into_values().collect();
     let title = format!("### {} · {}\n\n", overview.subject(), inline(&overview.headline()));
     comment.extend([title].into_iter().chain(omissions(&excerpts)).chain([rows, reports]));
+
     let folded = folded_rows + &folded_reports;
     if !folded.is_empty() {
         let title = overview.unchanged();
@@ -58,12 +60,13 @@ pub(crate) fn markdown_overview(files: &[Planned]) -> String {
     comment
 }
 
-/// Shares out the room. If the comment `marks_all` files, the room for their markers is already taken.
+/// Divides `room` bytes among the groups. If `marks_all`, the space for every file's marker has already been
+/// subtracted.
 fn excerpts(overview: &Overview, mut room: usize, marks_all: bool) -> Vec<Excerpt<'_>> {
     let (unchanged, others): (Vec<_>, Vec<_>) =
         overview.groups.iter().partition(|group| group.is_unchanged());
     let mut excerpts = Vec::new();
-    // Not even the row of an unchanged cluster takes room from a change.
+    // Unchanged clusters get only the space that the others leave, even for their rows.
     for groups in [others, unchanged] {
         let for_reports = room / 4;
         let mut listed = Vec::new();
@@ -78,6 +81,7 @@ fn excerpts(overview: &Overview, mut room: usize, marks_all: bool) -> Vec<Excerp
             }
             listed.push(count);
         }
+
         for (group, listed) in groups.into_iter().zip(listed) {
             let excerpt = largest_excerpt(group, listed, room);
             room -= excerpt.report.len();
@@ -87,7 +91,7 @@ fn excerpts(overview: &Overview, mut room: usize, marks_all: bool) -> Vec<Excerp
     excerpts
 }
 
-/// The most that a cluster's row and its marker add, whether or not it gets an id.
+/// Returns the most bytes that a cluster's row and marker can add, with or without a change id.
 fn size_of_row(cluster: &Cluster, number: usize, is_marked: bool) -> usize {
     let [shown, omitted] =
         [Some(number), None].map(|details| table_row(&cluster.row(details), false, (0, &[])).len());
@@ -95,7 +99,7 @@ fn size_of_row(cluster: &Cluster, number: usize, is_marked: bool) -> usize {
     shown.max(omitted) + short_marker(cluster, true).len() - taken
 }
 
-/// The whole report for as many of a group's listed clusters as fit.
+/// Renders a group's complete report for as many of its listed clusters as fit into `room` bytes.
 fn largest_excerpt(group: &Group, listed: usize, room: usize) -> Excerpt<'_> {
     let fitting = |shown| {
         let report = group.report(shown)?;
@@ -106,6 +110,7 @@ fn largest_excerpt(group: &Group, listed: usize, room: usize) -> Excerpt<'_> {
             format!("#### {}\n\n", heading(&report)) + &parts.chain(footer).collect::<String>();
         (report.len() <= room).then_some(Excerpt { group, listed, shown, report })
     };
+
     let counts: Vec<_> = (1..listed).collect();
     let fewer = || fitting(counts.partition_point(|shown| fitting(*shown).is_some()));
     fitting(listed).or_else(fewer).unwrap_or(Excerpt {
@@ -116,7 +121,7 @@ fn largest_excerpt(group: &Group, listed: usize, room: usize) -> Excerpt<'_> {
     })
 }
 
-/// A marker with only those facts that tell the clusters apart.
+/// Renders a marker with only the cluster, the file and, if `is_shown`, the change id.
 fn short_marker(cluster: &Cluster, is_shown: bool) -> String {
     let is_kept = |name| name == CLUSTER || name == FILE || (name == CHANGE && is_shown);
     marker(cluster.report.facts.iter().filter(|(name, _)| is_kept(*name)))
@@ -128,6 +133,7 @@ fn omissions(excerpts: &[Excerpt<'_>]) -> Option<String> {
         omitted += group.clusters.len() - shown;
         unlisted += group.clusters.len() - listed;
     }
+
     let unlisted = (unlisted > 0).then(|| format!("> - the table also lacks {unlisted} of them\n"));
     (omitted > 0).then(|| {
         format!(

@@ -9,13 +9,13 @@ use crate::report::plan::{CLUSTER, FILE};
 use crate::report::{Column, Depth, Report, Row, Section, Sign, code};
 
 pub(crate) struct Group {
-    /// Counted from 1. The table refers to it.
+    /// The group's number, starting at 1, by which the table refers to its report.
     pub(in crate::report) number: usize,
     pub(in crate::report) clusters: Vec<Cluster>,
     plan: Pattern,
 }
 
-/// A finding as its first cluster has it, and the files of all clusters that have it.
+/// A finding, as worded for the first cluster that has it, with the files of all clusters that have it.
 struct SharedFinding<'c> {
     finding: &'c Finding,
     pattern: Pattern,
@@ -29,9 +29,10 @@ impl Group {
         for cluster in clusters {
             let Cluster { report, names, outcome, .. } = &cluster;
             let plan = names.plan(report);
-            // Where the findings are the result, clusters with different findings have nothing in common.
+            // For a failed, refused or unhealthy cluster, the findings are the result, so they must match too.
             let reasons = report.findings.iter().filter(|_| *outcome < Outcome::Changes);
             let reasons: BTreeSet<_> = reasons.map(|finding| names.finding(finding)).collect();
+
             let index =
                 *known.entry((cluster.rank(), plan.clone(), reasons)).or_insert(groups.len());
             match groups.get_mut(index) {
@@ -46,7 +47,8 @@ impl Group {
         self.clusters.iter().all(|cluster| cluster.outcome > Outcome::Changes)
     }
 
-    /// The report for its first `count` clusters: that of the first one, with all that the others differ in.
+    /// Builds one report for the group's first `count` clusters: the first cluster's report, plus the names and
+    /// findings in which the others differ.
     pub(in crate::report) fn report(&self, count: usize) -> Option<Report> {
         let clusters = self.clusters.get(..count)?;
         let mut report = clusters.first()?.report.clone();
@@ -55,13 +57,16 @@ impl Group {
             report.subject = format!("{}. {}", self.number, report.subject.as_str()).into();
             return Some(report);
         }
+
         let first = code(report.fact(CLUSTER).or(report.fact(FILE))?);
         report.subject = format!("{}. {first} and {} more like it", self.number, count - 1).into();
+
         // These were not compared, so they may be true of the first cluster alone.
         report.facts.clear();
         for row in report.sections.iter_mut().flat_map(|section| &mut section.rows) {
             row.reasons.clear();
         }
+
         let findings = shared_findings(clusters);
         let patterns = findings.iter().map(|shared| &shared.pattern).chain([&self.plan]);
         report.sections.extend(own_names(clusters, &patterns.flat_map(Pattern::gaps).collect()));
@@ -71,7 +76,7 @@ impl Group {
 }
 
 impl SharedFinding<'_> {
-    /// The finding, with its files unless all `count` clusters have it.
+    /// Returns the finding, with a list of the affected files unless all `count` clusters have it.
     fn among(&self, count: usize) -> Finding {
         let only = (self.files.len() < count).then(|| {
             let files: Vec<_> = self.files.values().map(code).collect();
@@ -96,17 +101,20 @@ fn shared_findings(clusters: &[Cluster]) -> Vec<SharedFinding<'_>> {
     all
 }
 
-/// What each cluster has in the gaps of the report. With it, a reader can tell the plan of each cluster.
+/// Builds a table of the names and addresses that differ between the clusters, so that a reader can derive each plan
+/// from the shared report.
 fn own_names(clusters: &[Cluster], gaps: &BTreeSet<usize>) -> Option<Section> {
     let Cluster { names: first, report, .. } = clusters.first()?;
     let differs = |gap: &&usize| {
         clusters.iter().any(|cluster| cluster.names.in_gap(**gap) != first.in_gap(**gap))
     };
     let gaps: Vec<_> = gaps.iter().filter(differs).collect();
+
     let rows = clusters.iter().map(|Cluster { report, names, .. }| {
         let own: Vec<_> = gaps.iter().map(|gap| names.in_gap(**gap).unwrap_or("-")).collect();
         Row::new(Sign::Same, [code(report.fact(FILE).unwrap_or_default()), code(own.join(", "))])
     });
+
     (!gaps.is_empty()).then(|| Section {
         title: "Each cluster's own names, in place of those in the first line",
         // Which member is destroyed, or which value is written, must not be folded away.

@@ -1,4 +1,5 @@
-//! When two clusters have the same plan: their reports are equal once their own names and addresses are left out.
+//! Decides whether two clusters have the same plan: their reports must be equal apart from their own names and
+//! addresses.
 //!
 //! Members are numbered in the order of the steps, so it does not matter which one leads:
 //!
@@ -7,8 +8,8 @@
 //! restart b1, restart b2, move leadership from b3 to b1, restart b3  ─┘  move leadership from ③ to ①, restart ③
 //! ```
 //!
-//! The comparison is of what a reader is shown, so a new note or section counts without a change here. A name that is
-//! not recognized only makes one more group.
+//! The displayed text is compared, so a new note or section needs no change here. An unrecognized name only results in
+//! an extra group.
 
 use std::collections::BTreeSet;
 
@@ -18,14 +19,14 @@ use crate::cluster::op::Op;
 use crate::plan::document::Document;
 use crate::report::{Report, Row, Section, Sign, explanation, label, members};
 
-/// The names that are a cluster's own. Equal positions have the same part in equal plans.
+/// The names that are specific to one cluster. In equal plans, names at the same index play the same role.
 pub(super) struct Names {
     file: String,
     /// The members, their hosts, and the cluster's id.
     numbered: Vec<String>,
 }
 
-/// Text with gaps for names.
+/// Report text in which a cluster's own names are replaced by numbered gaps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Pattern(Vec<Piece>);
 
@@ -33,7 +34,7 @@ pub(super) struct Pattern(Vec<Piece>);
 enum Piece {
     Words(String),
     File,
-    /// One name, or a list of names. A list is in the order of the alphabet, which means nothing.
+    /// The indexes of one name, or of a list of names. Lists are alphabetical, so their order is ignored.
     Gaps(BTreeSet<usize>),
 }
 
@@ -41,18 +42,21 @@ impl Names {
     pub(super) fn new(file: &str, plan: Option<&Document>) -> Self {
         let mut names = Self { file: file.to_owned(), numbered: Vec::new() };
         let Some(plan) = plan else { return names };
+
         for step in &plan.steps {
             names.add(&step.action.member);
             if let Op::MoveLeader { to } = step.op() {
                 names.add(to);
             }
         }
+
         let mut live: Vec<_> =
             plan.base.members.iter().map(|live| (plan.name(live), live)).collect();
         live.sort_by_key(|(name, live)| (!plan.base.leads(live), name.clone()));
         for (name, _) in &live {
             names.add(name);
         }
+
         for member in names.numbered.clone() {
             let old = live.iter().filter(|(name, _)| **name == *member);
             let old = old.flat_map(|(_, live)| [&live.peer_urls, &live.client_urls]);
@@ -61,11 +65,13 @@ impl Names {
             for url in old.chain(new).flatten() {
                 names.add(url.host());
             }
+
             let settings = plan.settings().unwrap_or_default();
             if let Some(own) = settings.iter().find(|own| *own.member == *member) {
                 names.add(&own.host);
             }
         }
+
         for step in &plan.steps {
             if let Op::Start { at, .. } = step.op() {
                 names.add(&at.host);
@@ -87,7 +93,7 @@ impl Names {
         })
     }
 
-    /// All of a report but its findings and facts.
+    /// Returns the pattern of a report's headline, notes and sections. Findings and facts are left out.
     pub(super) fn plan(&self, report: &Report) -> Pattern {
         let lines = [&report.headline].into_iter().chain(&report.notes);
         let lines = lines.map(|line| self.line(line.as_str()));
@@ -99,6 +105,7 @@ impl Names {
         let head = self.line(&format!("{}{code} {}", label(*severity), message.as_str()));
         let mut lines: Vec<_> =
             explanation(finding).iter().map(|line| self.line(line.as_str())).collect();
+
         // Lines about one member each are in the order of the members' names.
         for run in lines.chunk_by_mut(|one, next| one.has_gaps() && next.has_gaps()) {
             run.sort();
@@ -112,8 +119,8 @@ impl Names {
         }
     }
 
-    /// A section has a block of rows for each member, in the order of their names. Steps have numbers, so sorting
-    /// the blocks does not lose their order.
+    /// Returns a section's pattern, with its blocks of rows sorted. Each member has a block, and their order depends on
+    /// the members' names. Steps are numbered, so sorting does not lose their order.
     fn section(&self, section: &Section) -> Pattern {
         let lists_members = section.title == members::TITLE;
         let mut blocks = vec![self.line(section.title)];
@@ -127,23 +134,27 @@ impl Names {
                 None => blocks.push(pattern),
             }
         }
+
         blocks.get_mut(1..).unwrap_or_default().sort();
         blocks.into_iter().collect()
     }
 
     fn row(&self, row: &Row, is_member: bool) -> Pattern {
         let cells: Vec<&Text> = match row.cells.as_slice() {
-            // Where a member stays is no part of a change. If its URLs change, another section shows them.
+            // The address of a member that stays is not part of the change. If its URLs change, another section shows
+            // them.
             [name, _, state] if is_member && matches!(row.sign, Sign::Same | Sign::Change) => {
                 vec![&name.text, &state.text]
             }
             cells => cells.iter().map(|cell| &cell.text).collect(),
         };
+
         let cells: Vec<_> = cells.into_iter().map(Text::as_str).collect();
         let standing = row.standing.map(|now| format!("{}/{}", now.healthy, now.voters));
         self.line(&[row.sign.symbol(), &cells.join("\t"), &standing.unwrap_or_default()].join("\t"))
     }
 
+    /// Turns a line into a pattern, by replacing each known name with a gap.
     fn line(&self, line: &str) -> Pattern {
         let (mut pattern, mut done, mut is_in_word) = (Pattern::default(), 0, false);
         for (at, character) in line.char_indices() {
@@ -156,11 +167,12 @@ impl Names {
             }
             is_in_word = character.is_alphanumeric();
         }
+
         pattern.0.push(Piece::Words([line.get(done..).unwrap_or_default(), "\n"].concat()));
         pattern
     }
 
-    /// The longest name that begins here.
+    /// Returns the file name, or else the longest other name, that starts at byte `at`, with its placeholder.
     fn name_at(&self, line: &str, at: usize) -> Option<(&str, Piece)> {
         let (before, rest) = line.split_at_checked(at)?;
         let is_here = |name: &str| {
@@ -171,9 +183,11 @@ impl Names {
             }
             !after.starts_with(char::is_alphanumeric)
         };
+
         if is_here(&self.file) {
             return Some((&self.file, Piece::File));
         }
+
         let names = self.numbered.iter().enumerate().filter(|(_, name)| is_here(name));
         let (gap, name) = names.max_by_key(|(_, name)| name.len())?;
         Some((name, Piece::Gaps([gap].into())))
@@ -181,7 +195,7 @@ impl Names {
 }
 
 impl Pattern {
-    /// The positions of the names that were left out.
+    /// Returns the indexes of the names that the gaps replace.
     pub(super) fn gaps(&self) -> impl Iterator<Item = usize> {
         let gaps = self.0.iter().filter_map(|piece| match piece {
             Piece::Gaps(gaps) => Some(gaps),

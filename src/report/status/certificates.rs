@@ -19,7 +19,7 @@ pub(super) struct CertificateStatus<'s> {
     pub subject: &'s Text,
     expires_at: String,
     days_left: Option<i64>,
-    /// In seconds since 1970.
+    /// The expiry time, in seconds since 1970.
     #[serde(skip)]
     pub expires: i64,
 }

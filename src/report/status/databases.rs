@@ -4,7 +4,7 @@ use crate::cluster::observation::LiveMember;
 use crate::evidence::databases::Databases;
 use crate::report::{Cell, Row, Section, Sign, code};
 
-/// A row for each of these members that answered.
+/// Builds the table of database sizes, with a row for each of the given members that answered.
 pub(super) fn section(members: &[&LiveMember], databases: &Databases) -> Option<Section> {
     let rows = members.iter().filter_map(|member| {
         let database = databases.get(member)?;
@@ -19,6 +19,7 @@ pub(super) fn section(members: &[&LiveMember], databases: &Databases) -> Option<
         ];
         Some(Row::new(Sign::Same, cells))
     });
+
     let numbers = ["revision", "size", "in use", "quota", "full"];
     Section::table("Databases", &["member"], &numbers, rows).unless_empty()
 }

@@ -67,14 +67,14 @@ struct MemberStatus<'s> {
     peer_urls: &'s Urls,
 }
 
-/// The four values that scripts and alerts match on.
+/// A member's health, reduced to the four values that scripts and alerts match on.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Display, EnumIter)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub(super) enum CoarseHealth {
     Healthy,
     Dead,
-    /// It may run, but cannot be counted on.
+    /// The member may be running, but cannot be counted on.
     Unknown,
     Unstarted,
 }
@@ -93,7 +93,7 @@ impl From<&LiveMember> for CoarseHealth {
 }
 
 impl Status {
-    /// What `status --format json` prints.
+    /// Returns the document that `status --format json` prints.
     pub(crate) fn document(&self) -> impl Serialize {
         let live = &self.live;
         let members = live.members.iter().map(|member| MemberStatus {
@@ -113,6 +113,7 @@ impl Status {
             client_urls: &member.client_urls,
             peer_urls: &member.peer_urls,
         });
+
         StatusDocument {
             format_version: OUTPUT_VERSION,
             cluster_id: live.cluster_id,
@@ -134,7 +135,7 @@ impl Status {
         }
     }
 
-    /// The findings that neither the standing nor a member's health expresses.
+    /// Returns the findings other than those about the quorum or a member's health, which have their own fields.
     pub(super) fn disturbances(&self) -> impl Iterator<Item = &Finding> {
         const ABOUT_HEALTH: [&str; 5] = [
             code::QUORUM_LOST,

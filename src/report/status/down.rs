@@ -12,10 +12,12 @@ pub(super) const fn is_down(member: &LiveMember) -> bool {
     !matches!(member.health, Health::Healthy | Health::Behind)
 }
 
+/// Builds the generic finding for a member that does not serve, without evidence from its host.
 pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
     let mut finding =
         Finding::warning(code::MEMBER_DOWN, format!("{member} is {}", condition(member)));
     finding.details.extend(member.reason.clone());
+
     // Suggest a plan, since apply checks the data first: after a recovery it may belong to another cluster.
     let plan = |flag| Verb::Plan.with([flag]);
     let mut answering = member.client_urls.iter().filter_map(|url| live.strangers.get(url));
@@ -29,15 +31,18 @@ pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
             .help("otherwise stop that etcd, and move its data away")
             .help(Hint::new("replace the member").run(plan(Flag::replace(member))).next());
     }
+
     let why = Hint::ask_doctor("to see why");
     if member.health.may_run() {
         return if member.health == Health::Corrupt { finding } else { finding.help(why) };
     }
+
     if member.health == Health::Unstarted {
         // The member has no data or name yet, so only its peer URL identifies it.
         let address = format!("it was added with the peer URL {}", code(&member.peer_urls));
         return finding.detail(address).help(why);
     }
+
     let stopped: Vec<_> = live
         .members
         .iter()
@@ -49,12 +54,14 @@ pub(super) fn down(live: &Observation, member: &LiveMember) -> Finding {
                     .all(|url| other.id == member.id || !live.strangers.contains_key(url))
         })
         .collect();
+
     let start = Hint::new(if stopped.len() == 1 { "start it" } else { "start them" });
     let finding = finding.help(why).help(start.run(plan(Flag::Restart(Members::named(&stopped)))));
     if !live.standing().has_quorum() {
         // No member can be replaced until the quorum is back.
         return finding;
     }
+
     let replace =
         if stopped.len() == 1 { Flag::replace(member) } else { Flag::Replace(Members::NAME) };
     finding.help(Hint::replace_if_lost(member).run(plan(replace))).help(NEW_HOST)
@@ -71,6 +78,7 @@ pub(in crate::report) fn by_cause(live: &Observation, findings: &[Finding]) -> V
             groups.push((finding.clone(), Vec::new()));
             continue;
         };
+
         let alike = groups.iter_mut().find(|(first, members)| {
             first.help == finding.help
                 && members.iter().any(|it| condition(it) == condition(member))
@@ -85,5 +93,6 @@ pub(in crate::report) fn by_cause(live: &Observation, findings: &[Finding]) -> V
             groups.push((finding.clone(), vec![member]));
         }
     }
+
     groups.into_iter().map(|(finding, _)| finding).collect()
 }

@@ -12,32 +12,33 @@ use crate::report::{
 };
 use crate::safety::unfinished_apply;
 
-/// What was found for one of many topology files.
+/// The status of one topology file's cluster, in a command with several files.
 #[derive(Debug)]
 pub(crate) struct FileStatus {
     pub file: String,
-    /// The cluster's name. An invalid file has none.
+    /// The cluster's name, or `None` if the file is invalid.
     pub name: Option<String>,
     /// The status, or why there is none.
     pub status: Result<Status, Vec<Finding>>,
-    /// Read only for the metrics.
+    /// The cluster's alarms. They are fetched only for the Prometheus format.
     pub alarms: Vec<Alarm>,
 }
 
 impl FileStatus {
-    /// The lines are not wrapped, so that `grep` finds a whole cluster.
+    /// Renders a table with one line for each cluster. Lines are not wrapped, so that `grep` prints a whole cluster.
     pub(crate) fn table(all: &[Self]) -> String {
         let mut columns = vec![Column::Text("cluster"), Column::Text("file")];
         columns.extend(["voters", "can lose", "etcd"].map(Column::Number));
         columns.push(Column::Text("state"));
         let rows = all.iter().map(Self::row).collect();
         let section = Section { title: "Clusters", depth: Depth::Normal, columns, rows };
+
         let lines = aligned(&section, usize::MAX, paint).concat().join("\n");
         let healthy = all.iter().filter(|file| file.problems().is_empty()).count();
         format!("{lines}\n\nHealthy: {healthy} of {}.\n", counted(all.len(), "cluster"))
     }
 
-    /// The document of one cluster with its file. A cluster without a status has `diagnostics` instead.
+    /// Returns the cluster's JSON status with a `file` field. A cluster without a status has `diagnostics` instead.
     pub(crate) fn document(&self, now: &str) -> Value {
         let mut document = match &self.status {
             Ok(status) => json!(status.document()),
@@ -48,6 +49,7 @@ impl FileStatus {
                 "diagnostics": diagnostics(findings),
             }),
         };
+
         if let Value::Object(fields) = &mut document {
             fields.insert("file".into(), json!(self.file));
         }
@@ -66,6 +68,7 @@ impl FileStatus {
         if let Some(problems) = first_of(self.problems()) {
             return Cell { text: problems.into(), is_alarming: true };
         }
+
         let warnings = self.status.as_ref().ok().and_then(|status| {
             let unfinished = unfinished_apply(&status.live).into_iter();
             let all = unfinished.chain(status.data.warning()).chain(status.warnings.clone());
@@ -91,6 +94,7 @@ fn numbers(Status { live, .. }: &Status) -> [Cell; 3] {
     [format!("{}/{}", standing.healthy, standing.voters).into(), can_lose(standing), version.into()]
 }
 
+/// Formats the first finding, and the number of the others.
 fn first_of(findings: &[Finding]) -> Option<String> {
     let (first, others) = findings.split_first()?;
     let more =

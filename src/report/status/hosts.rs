@@ -13,7 +13,7 @@ use crate::report::{Cell, Report, Row, Section, Sign, code};
 
 const DAY: i64 = 24 * 60 * 60;
 
-/// One member's host. What is `None` was not seen.
+/// The status of one member's host. Values that could not be read are `None`.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct HostStatus {
@@ -21,21 +21,21 @@ pub(crate) struct HostStatus {
     #[serde(rename = "memberID")]
     member_id: Option<MemberId>,
     host: String,
-    /// Its unit or its manifest.
+    /// The name of etcd's supervisor, such as its systemd unit or the path of its manifest.
     supervisor: Option<String>,
-    /// Whether a process has its data open.
+    /// Whether a process has the member's data open.
     is_running: Option<bool>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_crash_looping: bool,
     installed_version: Option<Version>,
     data_dir: Option<String>,
     free_bytes: Option<u64>,
-    /// Until the first of its certificates expires.
+    /// The number of days until the first of the host's certificates expires.
     certificate_days: Option<i64>,
-    /// Why the host was not seen.
+    /// Why the host could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<Finding>,
-    /// What a recovery would lack.
+    /// Warnings about missing programs that a recovery would need.
     #[serde(skip)]
     warnings: Vec<Finding>,
 }
@@ -50,7 +50,7 @@ impl HostStatus {
         all
     }
 
-    /// The hosts of the entries, for a cluster that does not answer.
+    /// Returns the status of each host in the topology file, for a cluster that does not answer.
     pub(crate) fn of_entries(hosts: &Sites) -> Vec<Self> {
         let status = |site: &Site| Some(Self::new(site.entry.as_ref()?.to_string(), site));
         hosts.0.iter().filter_map(status).collect()
@@ -109,6 +109,7 @@ pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
             Some(false) => ", etcd is down",
             _ => "",
         };
+
         let is_alarming = status.certificate_days.is_some_and(|days| days < WARNING_DAYS);
         let cells = [
             code(&status.member).into(),
@@ -120,6 +121,7 @@ pub(super) fn section(hosts: &[HostStatus]) -> Option<Section> {
         ];
         Row::new(Sign::Same, cells)
     });
+
     let numbers = ["installed", "free", "cert days"];
     Section::table("Hosts", &["member", "host", "supervisor"], &numbers, rows).unless_empty()
 }

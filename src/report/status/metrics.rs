@@ -12,7 +12,7 @@ use crate::report::status::document::CoarseHealth;
 use crate::report::{FileStatus, Status};
 
 impl Status {
-    /// What `status --format prometheus` prints.
+    /// Returns the text that `status --format prometheus` prints.
     pub(crate) fn metrics(&self, alarms: &[Alarm]) -> String {
         let mut page = Gauges::default();
         page.common.extend(self.name.iter().map(|name| label("cluster", name)));
@@ -55,6 +55,7 @@ impl Gauges {
             self.gauge("observed_timestamp_seconds", "When the cluster was observed.");
             self.sample(&[], time);
         }
+
         self.gauge("voters", "Members that vote.").sample(&[], standing.voters);
         self.gauge("healthy_voters", "Voters that serve reads.").sample(&[], standing.healthy);
         self.gauge("quorum", "Voters that must agree.").sample(&[], standing.quorum());
@@ -62,6 +63,7 @@ impl Gauges {
         self.sample(&[], standing.can_lose());
         self.gauge("has_leader", "Whether the members agree on a leader.");
         self.sample(&[], u8::from(live.leader.is_some()));
+
         self.gauge("findings", "Problems that status reports.").sample(&[], status.findings.len());
         self.gauge("disturbances", "Alarms, elections and disagreements between members.");
         self.sample(&[], status.disturbances().count());
@@ -76,12 +78,14 @@ impl Gauges {
         for member in &live.members {
             self.member(member, &[label("role", member.role), version(member.version)], 1);
         }
+
         self.gauge("member_health", "1 for the member's current health.");
         for member in &live.members {
             for health in CoarseHealth::iter() {
                 self.member(member, &[label("health", health)], (health == member.into()).into());
             }
         }
+
         self.gauge("member_is_leader", "Whether a member is the leader.");
         self.each_member(live, |member| Some(live.leads(member).into()));
         self.gauge("member_is_learner", "Whether a member is a learner.");
@@ -120,6 +124,7 @@ impl Gauges {
         if !all.is_empty() {
             self.gauge("certificate_expiry_timestamp_seconds", "When a certificate expires.");
         }
+
         for certificate in all {
             let labels = [
                 label("kind", certificate.kind),
