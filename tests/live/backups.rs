@@ -323,7 +323,7 @@ fn a_signal_leaves_no_part_of_a_backup() {
         let is_empty = || fs::read_dir(&folder).unwrap().next().is_none();
         let mut backup = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
         backup.args(["backup", "--endpoints", &format!("http://{door}")]).arg(folder.path());
-        let mut backup = backup.spawn().unwrap();
+        let mut backup = backup.stderr(Stdio::null()).spawn().unwrap();
         crate::drills::until("the database arrives", &|| relay.has_failed() && !is_empty());
         Command::new("kill").args([signal, &backup.id().to_string()]).status().unwrap();
         assert!(!backup.wait().unwrap().success());
